@@ -52,9 +52,12 @@ class GeneratedVectors final : public VectorSource {
     }
   }
 
-  vectron::StatusOr<bool> Read(uint64_t label, uint64_t, std::span<float> vector) const override {
-    Generate(label, vector);
-    return true;
+  vectron::Status Read(std::span<Request> requests) const override {
+    for (Request& request : requests) {
+      Generate(request.label, request.vector);
+      request.is_found = true;
+    }
+    return vectron::OkStatus();
   }
 
  private:
@@ -67,9 +70,9 @@ IndexOptions OptionsOf(uint8_t option_bits) {
   options.quantization = kQuantizations[(option_bits >> kQuantizationShift) % 4];
   // Low-bit codes need more than 64 dimensions.
   options.dimension = vectron::IsLowBit(options.quantization) ? 65 : 3;
-  if (option_bits & kOnDisk) {
-    options.vector_source = std::make_shared<GeneratedVectors>(option_bits);
-  } else if (option_bits & kNotQuantized) {
+  options.vector_source = std::make_shared<GeneratedVectors>(option_bits);
+  options.on_disk = (option_bits & kOnDisk) != 0;
+  if (!options.on_disk && (option_bits & kNotQuantized)) {
     options.quantization = vectron::Quantization::kNone;
   }
   options.m = 2;
@@ -126,7 +129,7 @@ std::string WithValidHashes(std::string file) {
 
 void CheckIndexWorks(VectorIndex& index, uint8_t option_bits) {
   std::vector<float> query(index.options().dimension);
-  if (index.options().vector_source == nullptr) {
+  if (index.NeedsVectors()) {
     index.ForEachLive([&](Slot slot, uint64_t label) {
       GeneratedVectors(option_bits).Generate(label, query);
       index.RestoreVector(slot, query);
@@ -157,6 +160,8 @@ void CheckIndexWorks(VectorIndex& index, uint8_t option_bits) {
       VECTRON_CHECK(hits.ok() && hits->size() == std::min<uint64_t>(2, index.Stats().live_count));
       for (const Hit& hit : *hits) VECTRON_CHECK(std::isfinite(hit.distance));
     }
+  }
+  while (index.FillCache()) {
   }
   VECTRON_CHECK(index.Put(query, 7).ok());
   while (index.IndexPending(100) > 0) {

@@ -37,8 +37,8 @@ Contender BuildVectron(const BuildOptions& options, const DataSet& data,
   result.build_seconds = Seconds(options.clock_type) - start;
   const index::IndexStats stats = built->Stats();
   const auto count = static_cast<double>(data.count());
-  result.bytes_per_vector = static_cast<double>(stats.memory_bytes) / count;
-  result.hot_bytes_per_vector = static_cast<double>(stats.memory_bytes - stats.cold_bytes) / count;
+  result.bytes_per_vector = static_cast<double>(stats.memory_bytes + stats.cached_bytes) / count;
+  result.hot_bytes_per_vector = static_cast<double>(stats.memory_bytes) / count;
 
   const auto search = std::make_shared<index::SearchOptions>();
   search->k = data.k;

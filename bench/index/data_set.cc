@@ -114,6 +114,24 @@ StatusOr<DataSet> MakeDataSet(const std::string& kind, size_t count, size_t quer
   return data;
 }
 
+std::shared_ptr<const index::VectorSource> MakeVectorSource(const DataSet& data) {
+  struct Source final : index::VectorSource {
+    explicit Source(const DataSet& rows) : data(rows) {}
+
+    Status Read(std::span<Request> requests) const override {
+      for (Request& request : requests) {
+        if (request.label >= data.count()) continue;
+        std::copy_n(data.Row(request.label), data.dimension, request.vector.begin());
+        request.is_found = index::Fingerprint(request.vector) == request.fingerprint;
+      }
+      return OkStatus();
+    }
+
+    const DataSet& data;
+  };
+  return std::make_shared<Source>(data);
+}
+
 void ComputeGroundTruth(const index::VectorIndex& index, DataSet* data) {
   index::SearchOptions search;
   search.k = data->k;

@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -54,6 +55,9 @@ StatusOr<DataSet> ReadDataSet(const DataSetFiles& files, Metric metric);
 // INVALID_ARGUMENT if `kind` is not the name of one of them.
 StatusOr<DataSet> MakeDataSet(const std::string& kind, size_t count, size_t query_count,
                               uint64_t seed);
+
+// Returns a source for an index whose labels are row numbers. `data` must outlive it.
+std::shared_ptr<const index::VectorSource> MakeVectorSource(const DataSet& data);
 
 // Fills `data->truth` by exact searches on `index`, whose labels must be row numbers.
 void ComputeGroundTruth(const index::VectorIndex& index, DataSet* data);

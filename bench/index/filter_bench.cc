@@ -46,12 +46,19 @@ constexpr double kRecallMin = 0.95;
 // Limit on the ratio of the chosen plan's latency to that of the fastest plan with enough recall.
 constexpr double kLatencyRatioMax = 1.2;
 
-// Returns false unless the loaded `index` was built from `data`.
+// Fills the cache of a loaded `index`. Returns false unless the index was built from `data`.
 bool RestoreVectors(const DataSet& data, index::VectorIndex* index) {
+  bool matches = index->Stats().live_count == data.count();
   index->ForEachLive([&](index::Slot slot, uint64_t label) {
-    if (label < data.count()) index->RestoreVector(slot, {data.Row(label), data.dimension});
+    matches = matches && label < data.count() &&
+              index->FingerprintOf(slot) == index::Fingerprint({data.Row(label), data.dimension});
+    if (matches && index->NeedsVectors())
+      index->RestoreVector(slot, {data.Row(label), data.dimension});
   });
-  return index->FinishLoad().empty() && index->Stats().live_count == data.count();
+  if (!matches || !index->FinishLoad().empty()) return false;
+  while (index->FillCache()) {
+  }
+  return true;
 }
 
 // Loads the checkpoint if it exists. Otherwise builds the index and writes the checkpoint.
@@ -59,6 +66,7 @@ StatusOr<std::unique_ptr<index::VectorIndex>> LoadOrBuild(const Arguments& argum
                                                           const DataSet& data) {
   index::IndexOptions options{.runtime = &SystemRuntime()};
   options.dimension = static_cast<uint32_t>(data.dimension);
+  options.vector_source = MakeVectorSource(data);
   struct stat stat {};
   if (!arguments.checkpoint.empty() && ::stat(arguments.checkpoint.c_str(), &stat) == 0) {
     VECTRON_ASSIGN_OR_RETURN(auto index, index::VectorIndex::Load(options, arguments.checkpoint));

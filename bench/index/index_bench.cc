@@ -72,20 +72,25 @@ double Median(std::vector<double> values) {
 }
 
 // Times writing and loading a checkpoint. The load is mostly served from the page cache.
-StatusOr<CheckpointTimes> MeasureCheckpoint(const Arguments& arguments, index::VectorIndex& index) {
+StatusOr<CheckpointTimes> MeasureCheckpoint(const Arguments& arguments, const DataSet& data,
+                                            index::VectorIndex& index) {
   CheckpointTimes times;
   const double start = Seconds(ClockType::kWall);
   VECTRON_RETURN_IF_ERROR(index.WriteCheckpoint(*index.TakeSnapshot(), arguments.checkpoint, 0));
   times.write_seconds = Seconds(ClockType::kWall) - start;
   times.size_bytes = std::filesystem::file_size(arguments.checkpoint);
+  index::IndexOptions options = index.options();
+  options.vector_source = MakeVectorSource(data);
   std::vector<double> seconds;
   for (int round = 0; round < arguments.rounds; ++round) {
     const double load_start = Seconds(ClockType::kWall);
     VECTRON_ASSIGN_OR_RETURN(const auto loaded,
-                             index::VectorIndex::Load(index.options(), arguments.checkpoint));
-    index.ForEachLive([&](index::Slot slot, uint64_t) {
-      loaded->RestoreVector(slot, index.GetVector(slot).value());
-    });
+                             index::VectorIndex::Load(options, arguments.checkpoint));
+    if (loaded->NeedsVectors()) {
+      index.ForEachLive([&](index::Slot slot, uint64_t label) {
+        loaded->RestoreVector(slot, {data.Row(label), data.dimension});
+      });
+    }
     VECTRON_CHECK(loaded->FinishLoad().empty());
     seconds.push_back(Seconds(ClockType::kWall) - load_start);
     VECTRON_CHECK(loaded->Stats().live_count == index.Stats().live_count);
@@ -263,7 +268,7 @@ StatusOr<IndexReport> Measure(const Arguments& arguments, const DataSetSource& s
   fmt::print("vectron built in {:.2f} s\n", report.contenders[0].build_seconds);
   std::fflush(stdout);
   if (!arguments.checkpoint.empty()) {
-    VECTRON_ASSIGN_OR_RETURN(report.checkpoint, MeasureCheckpoint(arguments, *vectron_index));
+    VECTRON_ASSIGN_OR_RETURN(report.checkpoint, MeasureCheckpoint(arguments, data, *vectron_index));
     fmt::print("checkpoint of {} bytes written in {:.2f} s, loaded in {:.3f} s\n",
                report.checkpoint->size_bytes, report.checkpoint->write_seconds,
                report.checkpoint->load_seconds);

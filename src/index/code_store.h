@@ -28,7 +28,7 @@ namespace vectron::index {
 // New operations use that generation once it is complete. The old generation is kept up to date
 // until its last user has finished. Retraining does not modify the graph. It affects the accuracy
 // of graph traversal, but not the distances of rescored results. Training is postponed while a new
-// generation would exceed the memory limit. If an on-disk vector cannot be read, training is
+// generation would exceed the memory limit. If a vector cannot be read, training is
 // abandoned and retried later.
 //
 // Thread safety: only the thread that applies writes to the index may call Reserve and Encode. Any
@@ -62,17 +62,14 @@ class CodeStore {
   // 2. Any number of threads restore the codes, calling one of these for each slot:
   //    - RestoreByEncoding encodes a float vector and returns its number of out-of-range
   //      components. It does nothing if there is no quantizer.
-  //    - RestoreFromUint8 uses a vector of uint8 components as its own code. It returns false
-  //      unless the quantizer encodes each integer from 0 to 255 as itself.
-  //    - RestoreSavedCode copies a code from the checkpoint. It requires a quantizer, and returns
-  //      false if the code is invalid.
-  // 3. FinishRestore records the numbers of encoded vectors and of out-of-range components.
+  //    - RestoreSavedCode copies a code. It requires a quantizer, and returns false if the code is
+  //      invalid.
+  // 3. FinishRestore records the number of codes, and whether a vector did not fit the quantizer.
   [[nodiscard]] bool Restore(std::unique_ptr<const Quantizer> quantizer, uint64_t sample_count,
                              uint64_t slots);
   size_t RestoreByEncoding(Slot slot, const float* vector);
-  bool RestoreFromUint8(Slot slot, const uint8_t* values);
   bool RestoreSavedCode(Slot slot, const uint8_t* saved);
-  void FinishRestore(uint64_t encoded_count, uint64_t out_of_range_count);
+  void FinishRestore(uint64_t encoded_count, bool has_lossy_codes);
 
   // Trains the quantizer if necessary. Waits if another thread is doing the first training, but
   // returns immediately if another thread is retraining. `live_count` (> 0) is the number of

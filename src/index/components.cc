@@ -91,6 +91,13 @@ void ConvertAll(const void* from, size_t size, void* to, Convert convert) {
 
 }  // namespace
 
+bool AreFinite(std::span<const float> values) {
+  constexpr uint32_t kExponent = 0x7f800000;  // An exponent of all ones means infinity or NaN.
+  uint32_t not_finite = 0;
+  for (const float x : values) not_finite |= (std::bit_cast<uint32_t>(x) & kExponent) == kExponent;
+  return not_finite == 0;
+}
+
 bool FitsInBytes(const float* vector, size_t dimension) {
   return AllSurvive(vector, dimension, [](float x) { return static_cast<float>(ToByte(x)); });
 }

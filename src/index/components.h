@@ -23,6 +23,7 @@ constexpr bool IsDatatype(uint32_t value) {
   return value <= static_cast<uint32_t>(Datatype::kUint8);
 }
 
+bool AreFinite(std::span<const float> values);
 // Returns whether all components are integers in 0..255, so that bytes represent them bit-exactly.
 bool FitsInBytes(const float* vector, size_t dimension);
 

@@ -107,15 +107,14 @@ TEST(Deletion, FreesMemoryAndReusesSlots) {
   const Vectors vectors = ClusteredVectors(256, options.dimension, 1);
   for (int round = 0; round < 2; ++round) {
     const auto slots = PutAll(index, vectors);
+    EXPECT_EQ(index.Stats().cached_bytes, 256 * options.dimension * sizeof(float));
     for (size_t i = 0; i < slots.size(); ++i) {
       ASSERT_EQ(index.GetVector(slots[i]).value(), vectors[i]);
       index.Delete(slots[i]);
     }
     IndexAll(index);
     ConsolidateAll(index);
-    std::vector<float> scratch;
-    for (const Slot slot : slots)
-      ASSERT_EQ(*index.core().vectors.Vector(slot, &scratch, nullptr), 0);
+    EXPECT_EQ(index.Stats().cached_bytes, 0u);
   }
   EXPECT_EQ(index.Stats().slot_count, 256u);
 }

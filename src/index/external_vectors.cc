@@ -1,21 +1,24 @@
 #include "index/external_vectors.h"
 
-#include <fmt/format.h>
 #include <xxhash.h>
 
 #include <algorithm>
 #include <cstring>
+#include <utility>
+#include <vector>
 
+#include "base/coverage_mark.h"
+#include "index/components.h"
 #include "index/search_trace.h"
 
 namespace vectron::index {
 namespace {
 
-// The cache must be large enough for each of these working sets:
+// The recently read vectors must be enough for each of these working sets:
 // - All vectors of an index that is still too small to train a quantizer. Such an index has no
 //   quantized codes, so its searches read the full vectors.
 // - All candidate neighbors of one graph insertion.
-constexpr uint64_t kCacheEntryCount = 1024;
+constexpr Slot kRecentCount = 1024;
 
 }  // namespace
 
@@ -28,51 +31,109 @@ ExternalVectors::ExternalVectors(size_t dimension, std::shared_ptr<const VectorS
     : dimension_(dimension),
       source_(std::move(source)),
       context_(std::move(context)),
-      cache_(RoundUp(sizeof(CacheEntry) + dimension * sizeof(float), alignof(CacheEntry))) {}
+      recent_(kRecentCount * (sizeof(Tag) + dimension * sizeof(float))) {}
 
 bool ExternalVectors::Reserve(uint64_t count) {
-  return fingerprints_.Reserve(count) && cache_.Reserve(std::min(count, kCacheEntryCount));
+  return recent_.start() != nullptr && fingerprints_.Reserve(count);
 }
 
-void ExternalVectors::Write(Slot slot, const float* vector) {
-  fingerprints_[slot] = Fingerprint({vector, dimension_});
-  FillCache(slot, vector);
-}
-
-void ExternalVectors::Read(Slot slot, float* vector, Status* read_error) const {
-  if (!TryRead(slot, vector, read_error)) context_.approximate_vector(slot, vector, read_error);
-}
-
-bool ExternalVectors::TryRead(Slot slot, float* vector, Status* read_error) const {
-  if (ReadCache(slot, vector)) return true;
-  SearchTrace::AddVectorRead();
-  const std::optional<uint64_t> label = context_.live_label(slot);
-  if (!label.has_value()) return false;
-  const StatusOr<bool> found = source_->Read(*label, fingerprints_[slot], {vector, dimension_});
-  if (found.value_or(false)) {
-    FillCache(slot, vector);
-    return true;
+void ExternalVectors::Read(std::span<Lookup> lookups, Status* read_error) const {
+  const Status status = ReadSource(lookups, /*remember=*/true);
+  if (read_error != nullptr) read_error->Update(status);
+  for (const Lookup& lookup : lookups) {
+    if (lookup.is_found || context_.approximate_vector(lookup.slot, lookup.vector)) continue;
+    if (IsLive(lookup.slot)) failed_read_count_.fetch_add(1, std::memory_order_relaxed);
   }
-  if (!found.ok()) failed_read_count_.fetch_add(1, std::memory_order_relaxed);
-  if (read_error != nullptr) read_error->Update(found.status());
-  return false;
 }
 
-bool ExternalVectors::ReadCache(Slot slot, float* vector) const {
-  CacheEntry* const entry = cache_.At<CacheEntry>(slot % kCacheEntryCount);
-  if (entry->is_busy.exchange(true, std::memory_order_acquire)) return false;
-  const bool is_hit = entry->fingerprint != 0 && entry->fingerprint == fingerprints_[slot];
-  if (is_hit) std::memcpy(vector, entry + 1, dimension_ * sizeof(float));
-  entry->is_busy.store(false, std::memory_order_release);
+Status ExternalVectors::TryRead(std::span<Lookup> lookups) const {
+  return ReadSource(lookups, /*remember=*/false);
+}
+
+Status ExternalVectors::ReadSource(std::span<Lookup> lookups, bool remember) const {
+  std::vector<VectorSource::Request> requests;
+  for (Lookup& lookup : lookups) {
+    lookup.is_found =
+        ReadCode(lookup.slot, lookup.vector) || ReadRecent(lookup.slot, lookup.vector);
+    if (lookup.is_found) continue;
+    const std::optional<uint64_t> label = context_.live_label(lookup.slot);
+    if (!label.has_value()) continue;
+    SearchTrace::AddVectorRead();
+    requests.reserve(lookups.size());
+    requests.push_back({*label, fingerprints_[lookup.slot], {lookup.vector, dimension_}});
+  }
+  if (requests.empty() || source_ == nullptr) return OkStatus();
+  CoverageMark("vector_read_from_store");
+  Status status = source_->Read(requests);
+  // A fingerprint does not prove that a vector is valid, because the files are untrusted.
+  for (const VectorSource::Request& request : requests) {
+    if (status.ok() && request.is_found && !AreFinite(request.vector)) {
+      status = Corruption("a stored vector has a component that is not finite");
+    }
+  }
+  if (!status.ok()) {
+    failed_read_count_.fetch_add(1, std::memory_order_relaxed);
+    return status;
+  }
+  auto lookup = lookups.begin();
+  for (const VectorSource::Request& request : requests) {
+    while (lookup->vector != request.vector.data()) ++lookup;
+    lookup->is_found = request.is_found;
+    if (request.is_found && remember) Remember(lookup->slot, lookup->vector);
+  }
+  return OkStatus();
+}
+
+bool ExternalVectors::ReadCode(Slot slot, float* vector) const {
+  const uint8_t* const code = context_.integral_code(slot);
+  if (code == nullptr) return false;
+  DecodeComponents(Datatype::kUint8, code, {vector, dimension_});
+  return Fingerprint({vector, dimension_}) == fingerprints_[slot];
+}
+
+ExternalVectors::Tag& ExternalVectors::TagOf(Slot slot) const {
+  return reinterpret_cast<Tag*>(recent_.start())[slot % kRecentCount];
+}
+
+float* ExternalVectors::RecentRow(Slot slot) const {
+  return reinterpret_cast<float*>(recent_.start() + kRecentCount * sizeof(Tag)) +
+         slot % kRecentCount * dimension_;
+}
+
+bool ExternalVectors::ReadRecent(Slot slot, float* vector) const {
+  if (recent_count_.load(std::memory_order_relaxed) == 0) return false;
+  Tag& tag = TagOf(slot);
+  if (tag.is_busy.exchange(true, std::memory_order_acquire)) return false;
+  const bool is_hit = tag.fingerprint != 0 && tag.fingerprint == fingerprints_[slot];
+  if (is_hit) std::memcpy(vector, RecentRow(slot), dimension_ * sizeof(float));
+  tag.is_busy.store(false, std::memory_order_release);
   return is_hit;
 }
 
-void ExternalVectors::FillCache(Slot slot, const float* vector) const {
-  CacheEntry* const entry = cache_.At<CacheEntry>(slot % kCacheEntryCount);
-  if (entry->is_busy.exchange(true, std::memory_order_acquire)) return;
-  entry->fingerprint = fingerprints_[slot];
-  std::memcpy(static_cast<void*>(entry + 1), vector, dimension_ * sizeof(float));
-  entry->is_busy.store(false, std::memory_order_release);
+void ExternalVectors::Remember(Slot slot, const float* vector) const {
+  Tag& tag = TagOf(slot);
+  if (tag.is_busy.exchange(true, std::memory_order_acquire)) return;
+  if (tag.fingerprint == 0) recent_count_.fetch_add(1, std::memory_order_relaxed);
+  tag.fingerprint = fingerprints_[slot];
+  std::memcpy(RecentRow(slot), vector, dimension_ * sizeof(float));
+  tag.is_busy.store(false, std::memory_order_release);
+}
+
+uint64_t ExternalVectors::ForgetRecent() {
+  if (recent_bytes() == 0) return 0;
+  Slot locked = 0;
+  while (locked < kRecentCount && !TagOf(locked).is_busy.exchange(true, std::memory_order_acquire))
+    ++locked;
+  uint64_t bytes = 0;
+  if (locked == kRecentCount) {
+    bytes = recent_bytes();
+    recent_count_.store(0, std::memory_order_relaxed);
+    for (Slot slot = 0; slot < kRecentCount; ++slot) TagOf(slot).fingerprint = 0;
+    ReleaseMemory(reinterpret_cast<std::byte*>(RecentRow(0)),
+                  kRecentCount * dimension_ * sizeof(float));
+  }
+  while (locked > 0) TagOf(--locked).is_busy.store(false, std::memory_order_release);
+  return bytes;
 }
 
 }  // namespace vectron::index

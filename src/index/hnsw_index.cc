@@ -11,6 +11,7 @@
 #include "base/check.h"
 #include "base/coverage_mark.h"
 #include "base/test_config.h"
+#include "base/thread.h"
 #include "index/checkpoint/checkpoint.h"
 #include "index/checkpoint/vector_restorer.h"
 #include "index/memory/slab.h"
@@ -171,8 +172,8 @@ HnswIndex::HnswIndex(const IndexOptions& options)
       free_(
           [this](uint64_t first, uint64_t count) {
             const EpochManager::Guard guard = core_.epochs.Enter();
-            return core_.vectors.ReleaseMemory(first, count) +
-                   core_.codes.ReleaseMemory(first, count) +
+            core_.vectors.ReleaseSlots(first, count);
+            return core_.codes.ReleaseMemory(first, count) +
                    core_.graph.ReleaseMemory(first, count);
           },
           SlotsPerGroup(options.dimension)) {}
@@ -226,6 +227,7 @@ StatusOr<Slot> HnswIndex::Put(std::span<const float> vector, uint64_t label) {
     core_.graph.AddState(slot, Graph::kOccupied);
     core_.live.Set(slot);
   });
+  core_.vectors.OnPublished(slot);
   core_.unindexed.Append(slot);
   return slot;
 }
@@ -233,16 +235,12 @@ StatusOr<Slot> HnswIndex::Put(std::span<const float> vector, uint64_t label) {
 void HnswIndex::Relabel(Slot slot, uint64_t label) {
   VECTRON_CHECK(slot < core_.SlotCount() && core_.live.Test(slot));
   core_.labels.Set(slot, label);
+  core_.vectors.OnPublished(slot);
 }
 
 uint64_t HnswIndex::FingerprintOf(Slot slot) const {
   VECTRON_CHECK(slot < core_.SlotCount() && core_.live.Test(slot));
-  if (core_.external != nullptr) return core_.external->fingerprint(slot);
-  if (restorer_ != nullptr) return restorer_->fingerprint(slot);
-  const EpochManager::Guard guard = core_.epochs.Enter();
-  std::vector<float> scratch;
-  return Fingerprint(
-      {core_.vectors.Vector(slot, &scratch, /*read_error=*/nullptr), core_.options.dimension});
+  return core_.vectors.fingerprint(slot);
 }
 
 void HnswIndex::Delete(Slot slot) {
@@ -326,6 +324,17 @@ bool HnswIndex::Consolidate() {
   return made_progress;
 }
 
+bool HnswIndex::FillCache() {
+  if (core_.SlotCount() == 0) return false;
+  UpdateExactCodes();
+  return core_.vectors.Fill(core_.slot_count);
+}
+
+void HnswIndex::UpdateExactCodes() {
+  const std::shared_ptr<const CodeSet> codes = core_.codes.Pin();
+  core_.vectors.SetHasExactCodes(codes != nullptr && codes->lossless);
+}
+
 bool HnswIndex::PurgeDeleted(const Snapshot& snapshot) {
   MutexLock lock(consolidate_mutex_);
   return consolidator_.RequestPurge(static_cast<const SnapshotImpl&>(snapshot).sequence());
@@ -360,6 +369,7 @@ StatusOr<std::vector<Hit>> HnswIndex::Search(std::span<const float> query,
                                              const SearchOptions& options) const {
   VECTRON_RETURN_IF_ERROR(core_.space.Validate(query, "query"));
   if (options.k == 0) return InvalidArgument("k is 0, but must be at least 1");
+  core_.vectors.RecordUse();
   ThreadScratch<SearchScratch> scratch;
   SlotFilter filter(options, core_.live, core_.labels);
   const DotProductScale scale(core_.options.metric, query, &scratch.get()->scaled_query);
@@ -433,8 +443,8 @@ Status HnswIndex::Restore(const std::string& path) {
   std::vector<Slot> free = reader.free();
   std::reverse(free.begin(), free.end());
   free_.Add(free);
-  if (core_.external == nullptr)
-    restorer_ = std::make_unique<VectorRestorer>(&core_, reader.TakeFingerprints());
+  UpdateExactCodes();
+  if (!reader.has_codes()) restorer_ = std::make_unique<VectorRestorer>(&core_);
   return OkStatus();
 }
 
@@ -444,16 +454,30 @@ void HnswIndex::RestoreVector(Slot slot, std::span<const float> vector) {
 }
 
 std::vector<Slot> HnswIndex::FinishLoad() {
+  VECTRON_CHECK(core_.options.vector_source != nullptr);
   std::vector<Slot> missing;
   if (restorer_ != nullptr) missing = std::exchange(restorer_, nullptr)->Finish();
+  UpdateExactCodes();
   RebuildEntryPoints();
   if (core_.indexed_vector_count > 0) CoverageMark("graph_loaded_from_checkpoint");
   return missing;
 }
 
+// Takes longer than reading the checkpoint. Uses the codes even if they are coarse, because the
+// vectors are not in memory yet.
 void HnswIndex::RebuildEntryPoints() {
-  const EpochManager::Guard guard = core_.epochs.Enter();
-  builder_.RebuildEntryPoints(core_.MakeRepairScorer(), ThreadScratch<LinkScratch>().get());
+  constexpr uint64_t kSlotsPerThreadMin = 65'536;
+  const uint64_t count = core_.SlotCount();
+  const uint64_t thread_count = std::min<uint64_t>(count / kSlotsPerThreadMin + 1, UsableCores());
+  core_.options.runtime->RunInParallel(
+      "index-load", static_cast<int>(thread_count), [&](int number) {
+        const auto i = static_cast<uint64_t>(number);
+        const EpochManager::Guard guard = core_.epochs.Enter();
+        builder_.RebuildEntryPoints(
+            Scorer(core_.space, core_.codes.current(), /*read_error=*/nullptr),
+            count * i / thread_count, count * (i + 1) / thread_count,
+            ThreadScratch<LinkScratch>().get());
+      });
 }
 
 IndexStats HnswIndex::Stats() const {
@@ -466,16 +490,13 @@ IndexStats HnswIndex::Stats() const {
   {
     const EpochManager::Guard guard = core_.epochs.Enter();
     const CodeSet* codes = core_.codes.current();
-    if (codes != nullptr) {
-      stats.fallback_rate = codes->fallback_tracker.fallback_rate();
-      stats.cold_bytes = core_.vectors.memory_bytes();
-    }
+    if (codes != nullptr) stats.fallback_rate = codes->fallback_tracker.fallback_rate();
   }
-  stats.memory_bytes = core_.vectors.memory_bytes() + core_.graph.memory_bytes() +
+  stats.memory_bytes = core_.vectors.required_bytes() + core_.graph.memory_bytes() +
                        core_.codes.memory_bytes() + core_.live.memory_bytes() +
                        core_.labels.memory_bytes() + removing_.memory_bytes() +
                        core_.unindexed.memory_bytes() - free_.released_bytes();
-  stats.cold_bytes = std::min(stats.cold_bytes, stats.memory_bytes);
+  stats.cached_bytes = core_.vectors.cached_bytes();
   return stats;
 }
 

@@ -28,6 +28,7 @@ class HnswIndex final : public VectorIndex {
   explicit HnswIndex(const IndexOptions& options);
   ~HnswIndex() override;
 
+  bool NeedsVectors() const override { return restorer_ != nullptr; }
   void RestoreVector(Slot slot, std::span<const float> vector) override;
   std::vector<Slot> FinishLoad() override;
   const IndexOptions& options() const override { return core_.options; }
@@ -38,6 +39,9 @@ class HnswIndex final : public VectorIndex {
   void Delete(Slot slot) override;
   size_t IndexPending(size_t count_max) override;
   bool Consolidate() override;
+  bool FillCache() override;
+  uint64_t ReleaseCache(uint64_t bytes) override { return core_.vectors.Release(bytes); }
+  bool HasVectorsInMemory() const override { return core_.vectors.is_in_memory(); }
   StatusOr<std::vector<Hit>> Search(std::span<const float> query,
                                     const SearchOptions& options) const override;
   StatusOr<float> Distance(std::span<const float> query, Slot slot) const override;
@@ -63,6 +67,7 @@ class HnswIndex final : public VectorIndex {
 
   StatusOr<float> DistanceTo(std::span<const float> query, const std::byte* row) const;
   void RebuildEntryPoints();
+  void UpdateExactCodes();
   StatusOr<Slot> AllocateSlot();
   Status OutOfMemoryError() const;
   Status Reserve(uint64_t slots);

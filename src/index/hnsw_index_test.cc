@@ -1,3 +1,5 @@
+#include "index/hnsw_index.h"
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -544,13 +546,13 @@ TEST(Index, QuantizerTrainingWaitsUntilItsCodesFitTheMemoryLimit) {
   const Vectors vectors = ClusteredVectors(1100, 8, 1);
   PutAll(*index, vectors);
   IndexAll(*index);
-  // cold_bytes is the size of the full-precision vectors if searches use codes instead, or else 0.
-  EXPECT_EQ(index->Stats().cold_bytes, 0u) << "there must be no codes";
+  const CodeStore& codes = static_cast<const HnswIndex&>(*index).core().codes;
+  EXPECT_EQ(codes.current(), nullptr);
   EXPECT_GT(testing::RecallAt10(*index, ClusteredVectors(10, 8, 2), 100), 0.9);
   used_bytes = 0;
   ASSERT_TRUE(index->Put(vectors[0], 1).ok());
   IndexAll(*index);
-  EXPECT_GT(index->Stats().cold_bytes, 0u);
+  EXPECT_NE(codes.current(), nullptr);
 }
 
 TEST(Index, SingleThreadedBuildIsDeterministic) {

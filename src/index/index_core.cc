@@ -1,47 +1,66 @@
 #include "index/index_core.h"
 
 #include <algorithm>
+#include <vector>
 
 namespace vectron::index {
 
-std::unique_ptr<ExternalVectors> IndexCore::MakeExternalVectors() const {
-  if (options.vector_source == nullptr) return nullptr;
-  return std::make_unique<ExternalVectors>(
-      options.dimension, options.vector_source,
-      ExternalVectors::Context{.live_label = [this](Slot slot) -> std::optional<uint64_t> {
-                                 if ((graph.State(slot) & (Graph::kOccupied | Graph::kDead)) !=
-                                     Graph::kOccupied)
-                                   return {};
-                                 return labels[slot];
-                               },
-                               .approximate_vector =
-                                   [this](Slot slot, float* out, Status* read_error) {
-                                     SubstituteVector(slot, out, read_error);
-                                   }});
+ExternalVectors::Context IndexCore::MakeVectorContext() const {
+  return {
+      .live_label = [this](Slot slot) -> std::optional<uint64_t> {
+        if ((graph.State(slot) & (Graph::kOccupied | Graph::kDead)) != Graph::kOccupied) return {};
+        return labels[slot];
+      },
+      .integral_code = [this](Slot slot) -> const uint8_t* {
+        const CodeSet* const set = codes.current();
+        const bool is_integral = set != nullptr && set->sq8 != nullptr && set->sq8->integral();
+        return is_integral ? set->Row(slot) : nullptr;
+      },
+      .approximate_vector = [this](Slot slot, float* out) { return SubstituteVector(slot, out); }};
 }
 
-// Fills `vector` with the best available substitute when the vector of `slot` cannot be read from
-// the VectorSource.
-void IndexCore::SubstituteVector(Slot slot, float* vector, Status* read_error) const {
-  constexpr uint64_t kTriesMax = 64;
+bool IndexCore::SubstituteVector(Slot slot, float* vector) const {
+  constexpr uint64_t kDuplicatesMax = 64;
+  const auto copy = [&](Slot other) { return live.Test(other) && vectors.TryCopy(other, vector); };
   // Identical vectors form a linked list, and searches reach them through the head of that list.
-  // The head therefore needs its exact vector even after it is deleted. Read the vector from one of
-  // the head's live duplicates.
-  Slot duplicate = graph.NextDuplicate(slot);
-  for (uint64_t i = 0; i < kTriesMax && duplicate != kNoSlot; ++i) {
-    if (live.Test(duplicate) && external->TryRead(duplicate, vector, read_error)) return;
-    duplicate = graph.NextDuplicate(duplicate);
+  // The head therefore needs its exact vector even after it is deleted.
+  if (FindDuplicate(slot, kDuplicatesMax, copy)) return true;
+  if (const CodeSet* set = codes.current()) {
+    set->quantizer->Decode(set->Row(slot), vector);
+    return true;
   }
-  if (const CodeSet* set = codes.current()) return set->quantizer->Decode(set->Row(slot), vector);
-  // There are no quantized codes to decode yet. The substitute may be used to train the quantizer,
-  // and zeros would distort the training. Use another live vector if one can be read.
+  // A near vector keeps the node at about the same place in the graph. Zeros would not, and would
+  // distort the training of the quantizer.
+  if (!FindNear(slot, copy)) std::fill_n(vector, options.dimension, 0.0f);
+  return false;
+}
+
+bool IndexCore::FindDuplicate(Slot slot, uint64_t count_max,
+                              absl::FunctionRef<bool(Slot)> accept) const {
+  for (uint64_t i = 0; i < count_max && (slot = graph.NextDuplicate(slot)) != kNoSlot; ++i) {
+    if (accept(slot)) return true;
+  }
+  return false;
+}
+
+bool IndexCore::FindNear(Slot slot, absl::FunctionRef<bool(Slot)> accept) const {
+  constexpr size_t kNearCountMax = 256;
+  constexpr uint64_t kArbitraryCountMax = 64;
+  std::vector<Slot> near = {slot};
+  for (size_t i = 0; i < near.size(); ++i) {
+    if (i > 0 && accept(near[i])) return true;
+    // Neighbor selection puts the nearest neighbors first.
+    graph.ForEachLink(near[i], 0, [&](Slot neighbor) {
+      if (near.size() < kNearCountMax && std::count(near.begin(), near.end(), neighbor) == 0)
+        near.push_back(neighbor);
+    });
+  }
   const uint64_t count = SlotCount();
-  for (uint64_t i = 1; i < std::min(count, kTriesMax); ++i) {
-    const auto other =
-        static_cast<Slot>((slot + i * std::max<uint64_t>(count / kTriesMax, 1)) % count);
-    if (live.Test(other) && external->TryRead(other, vector, read_error)) return;
+  const uint64_t step = std::max<uint64_t>(count / kArbitraryCountMax, 1);
+  for (uint64_t i = 1; i < std::min(count, kArbitraryCountMax); ++i) {
+    if (accept(static_cast<Slot>((slot + i * step) % count))) return true;
   }
-  std::fill_n(vector, options.dimension, 0.0f);
+  return false;
 }
 
 }  // namespace vectron::index

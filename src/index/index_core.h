@@ -1,7 +1,8 @@
 #pragma once
 
+#include <absl/functional/function_ref.h>
+
 #include <atomic>
-#include <memory>
 
 #include "index/code_store.h"
 #include "index/external_vectors.h"
@@ -27,9 +28,7 @@ namespace vectron::index {
 struct IndexCore {
   IndexCore(const IndexOptions& index_options, const Kernels& kernels)
       : options(index_options),
-        external(MakeExternalVectors()),
-        vectors(options.dimension, options.quantization != Quantization::kNone, epochs,
-                external.get(), options.datatype),
+        vectors(options, epochs, MakeVectorContext()),
         space(options.metric, vectors, kernels),
         graph(options.m, options.seed),
         codes(EffectiveQuantization(options.quantization, options.metric, options.dimension), space,
@@ -67,19 +66,22 @@ struct IndexCore {
   }
   uint64_t SlotCount() const { return slot_count.load(std::memory_order_acquire); }
 
+  // These offer slots to `accept`, and return whether it accepted one. FindDuplicate offers up to
+  // `count_max` of the duplicates that follow `slot`. FindNear offers the nodes that are few links
+  // away from it, and then some arbitrary slots.
+  bool FindDuplicate(Slot slot, uint64_t count_max, absl::FunctionRef<bool(Slot)> accept) const;
+  bool FindNear(Slot slot, absl::FunctionRef<bool(Slot)> accept) const;
+
   // Maximum fallback rate (the fraction of insertions that had to fall back from 8-bit codes to
   // floats) at which codes are still used to modify the graph. It is higher if floats are on disk.
-  double BuildFallbackRateMax() const { return external != nullptr ? 0.25 : 0.02; }
+  double BuildFallbackRateMax() const { return vectors.is_in_memory() ? 0.02 : 0.25; }
 
   const IndexOptions options;
   EpochManager epochs;
   std::atomic<uint64_t> slot_count{0};  // Slots ever used. Only the apply thread increases it.
   SlotBitmap live;                      // Written by the apply thread.
   LabelStore labels;
-  // Gives `vectors` access to floats that are stored outside the index, in a VectorSource. Null if
-  // the index stores the floats itself.
-  const std::unique_ptr<ExternalVectors> external;
-  VectorStore vectors;  // Written by the apply thread.
+  VectorStore vectors;
   VectorSpace space;
   Graph graph;
   CodeStore codes;  // Unused without quantization.
@@ -95,10 +97,9 @@ struct IndexCore {
   mutable std::atomic<uint64_t> mostly_deleted_search_count{0};
 
  private:
-  std::unique_ptr<ExternalVectors> MakeExternalVectors() const;
-  // Writes a substitute for a vector that cannot be read from the VectorSource: its decoded code,
-  // or another live vector if there are no codes yet.
-  void SubstituteVector(Slot slot, float* vector, Status* read_error) const;
+  ExternalVectors::Context MakeVectorContext() const;
+  // See ExternalVectors::Context::approximate_vector.
+  bool SubstituteVector(Slot slot, float* vector) const;
 };
 
 }  // namespace vectron::index

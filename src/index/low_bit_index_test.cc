@@ -200,9 +200,7 @@ TEST(LowBitMemory, OneBitIndexOfLargeEmbeddingsFitsIn450BytesPerVector) {
   constexpr size_t kCount = 1280;
   testing::PutAll(*index, testing::ClusteredVectors(kCount, options.dimension, 2));
   testing::IndexAll(*index);
-  const IndexStats stats = index->Stats();
-  // `cold_bytes` is the size of the full-precision vectors, which the limit excludes.
-  EXPECT_LE((stats.memory_bytes - stats.cold_bytes) / kCount, 450u);
+  EXPECT_LE(index->Stats().memory_bytes / kCount, 450u);
 }
 
 TEST(LowBitMemory, FallsBackToSq8ForManhattanOrLowDimension) {

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "base/cache_budget.h"
 #include "base/error.h"
 #include "base/memory_limit.h"
 #include "base/runtime.h"
@@ -43,9 +44,13 @@ struct IndexOptions {
   // Quantizer training is postponed while the new codes would exceed this limit. Null means
   // unlimited.
   MemoryLimit* memory = nullptr;
-  // If not null, the index holds only the graph and the codes, and full vectors
-  // are read from this source. A search then fails if one of these reads fails.
+  // Has the original vectors, of which the index keeps a cache. A search fails if it cannot read
+  // one. If null, as in tests and benchmarks, the index keeps all vectors and cannot be loaded.
   std::shared_ptr<const VectorSource> vector_source;
+  // Limits the cache, and must outlive the index. Null means unlimited. Without quantization, the
+  // vectors are required instead of cached, because a graph search reads thousands of them.
+  CacheBudget* cache_budget = nullptr;
+  bool on_disk = false;  // Caches only the vectors that were read last. Requires quantization.
   // A collection is searched exhaustively if vector count * (dimension + 128) is at most this
   // value, because exact results are cheap at that size. The 128 accounts for the fixed cost of
   // scanning a vector. The limit is divided among the shards (see SearchOptions::shard_count). Set
@@ -152,11 +157,9 @@ struct IndexStats {
   uint64_t deleted_count = 0;           // Deleted vectors whose slots are not reusable yet.
   uint64_t unindexed_vector_count = 0;  // Unindexed live vectors, which searches scan.
   uint64_t slot_count = 0;              // High-water mark of slots.
-  uint64_t memory_bytes = 0;            // Memory allocated.
+  uint64_t memory_bytes = 0;            // Memory that the index requires.
   uint64_t value_count = 0;             // Components of all live vectors.
-  // The part of memory_bytes that a graph search on codes does not touch (the full-precision
-  // vectors).
-  uint64_t cold_bytes = 0;
+  uint64_t cached_bytes = 0;            // Memory for original vectors, besides memory_bytes.
   // Fraction of recent insertions that had to be repeated on the full-precision vectors because the
   // quantized codes were too inaccurate.
   double fallback_rate = 0;
@@ -171,8 +174,9 @@ struct IndexStats {
 // put before it started.
 //
 // Thread safety: Put and Delete must be called by one thread at a time (the apply thread). Search,
-// GetVector, IndexPending, Consolidate, WriteCheckpoint and Stats may run on any number of threads,
-// concurrently with each other and with Put and Delete. Readers take no locks.
+// GetVector, IndexPending, Consolidate, WriteCheckpoint, Stats and the methods for the cache may
+// run on any number of threads, concurrently with each other and with Put and Delete. Readers take
+// no locks.
 //
 // A search that runs concurrently with a replacement (Put of the new vector, then Delete of the old
 // one) sees at least one of the two slots.
@@ -183,21 +187,24 @@ class VectorIndex {
 
   // Loads a file written by WriteCheckpoint. Returns CORRUPTION if it is truncated or modified,
   // INCOMPATIBLE_FORMAT if it has another version, and INVALID_ARGUMENT if its dimension, metric,
-  // quantization, m, seed or use of a VectorSource differs from `options`.
+  // quantization, m or seed differs from `options`.
   //
-  // A checkpoint holds no vectors. Unless `options` has a VectorSource, next call RestoreVector for
-  // each live slot. Then call FinishLoad. Until then, the only other methods that may be called are
-  // Label, FingerprintOf, ForEachLive and Stats.
+  // `options` must have a VectorSource. If NeedsVectors, next call RestoreVector for each live
+  // slot. Then call FinishLoad. Until then, the only other methods that may be called are Label,
+  // FingerprintOf, ForEachLive and Stats.
   static StatusOr<std::unique_ptr<VectorIndex>> Load(const IndexOptions& options,
                                                      const std::string& path);
 
   virtual ~VectorIndex() = default;
 
+  // Returns whether the checkpoint has no codes: the index is small, has no quantization, or was
+  // saved by version 1.0. Otherwise loading needs no vectors, and the cache starts out empty.
+  virtual bool NeedsVectors() const = 0;
   // Gives a live slot of a loaded index its vector. Does nothing if `vector` is not the one that
   // the slot had in the checkpoint. May be called concurrently for different slots.
   virtual void RestoreVector(Slot slot, std::span<const float> vector) = 0;
-  // Completes loading, which may read from the VectorSource. Returns the live slots that needed
-  // RestoreVector but did not get their vectors. The caller must delete them.
+  // Completes loading. Returns the live slots that needed RestoreVector but did not get their
+  // vectors. The caller must delete them.
   [[nodiscard]] virtual std::vector<Slot> FinishLoad() = 0;
 
   virtual const IndexOptions& options() const = 0;
@@ -228,6 +235,15 @@ class VectorIndex {
   // Performs a bounded amount of work to repair the links around deleted nodes and free their
   // slots. Returns true if there was work to do.
   virtual bool Consolidate() = 0;
+
+  // Reads a bounded number of vectors into the cache, if some are missing and there is room for
+  // them. Returns true if there was work to do.
+  virtual bool FillCache() = 0;
+  // Evicts at least `bytes` from the cache, or all of it, and returns the number of bytes evicted.
+  // Running searches delay freeing them. The CacheBudget does this itself when memory is short.
+  virtual uint64_t ReleaseCache(uint64_t bytes) = 0;
+  // Returns false if a search may have to read from the VectorSource. Cheap.
+  virtual bool HasVectorsInMemory() const = 0;
 
   // Returns up to k nearest live vectors that pass the filter, nearest first. Ties are broken by
   // `label_less` or by slot. Returns INVALID_ARGUMENT for an invalid query, or an error if the

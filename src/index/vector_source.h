@@ -11,19 +11,25 @@ namespace vectron::index {
 // hash function must not change.
 uint64_t Fingerprint(std::span<const float> vector);
 
-// Provides the original, unquantized vectors to an index that does not keep them in memory (ADR
-// 70). Thread-safe.
+// Provides the original, unquantized vectors, of which an index has only a cache (ADR 70).
+// Thread-safe.
 //
 // A vector must already be readable when it is passed to VectorIndex::Put. It may disappear before
 // it is deleted from the index. A search then uses an approximation or skips it, and the caller
 // must discard such a hit.
 class VectorSource {
  public:
+  struct Request {
+    uint64_t label = 0;
+    uint64_t fingerprint = 0;
+    std::span<float> vector;  // Receives the vector. Undefined unless it is found.
+    bool is_found = false;    // Set unless the vector with this fingerprint has disappeared.
+  };
+
   virtual ~VectorSource() = default;
 
-  // Reads the vector with this label and fingerprint. Returns false if it has disappeared.
-  virtual StatusOr<bool> Read(uint64_t label, uint64_t fingerprint,
-                              std::span<float> vector) const = 0;
+  // Answers all requests. Their disk reads should overlap.
+  virtual Status Read(std::span<Request> requests) const = 0;
 };
 
 }  // namespace vectron::index

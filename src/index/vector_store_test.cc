@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/random.h"
+#include "index/testing/fake_vector_source.h"
 #include "index/testing/fixtures.h"
 
 namespace vectron::index {
@@ -48,11 +49,11 @@ void FillWithBytes(uint64_t count, VectorStore* store) {
   }
 }
 
-// Expects the vectors that FillWithBytes wrote, stored either as bytes or as floats.
-void ExpectContents(const VectorStore& store, uint64_t count, bool stored_as_bytes) {
+// Expects the vectors that FillWithBytes wrote, stored either as floats or in a narrower type.
+void ExpectContents(const VectorStore& store, uint64_t count, bool is_narrow) {
   for (uint64_t i = 0; i < count; ++i) {
     const auto slot = static_cast<Slot>(i);
-    EXPECT_EQ(VectorStore::IsBytes(store.Row(slot)), stored_as_bytes) << i;
+    EXPECT_EQ(!VectorStore::IsFloats(store.Row(slot)), is_narrow) << i;
     EXPECT_TRUE(SameBits(ReadStoredVector(store, slot), ByteValuedVector(i))) << i;
   }
 }
@@ -97,17 +98,15 @@ TEST(Components, EveryFiniteHalfRoundTrips) {
 TEST(VectorStore, WidensFromBytesToHalvesToFloats) {
   constexpr uint64_t kSlots = 1000;
   EpochManager epochs;
-  VectorStore store(kDimension, true, epochs, nullptr, Datatype::kFloat16);
+  VectorStore store({.dimension = kDimension, .datatype = Datatype::kFloat16}, epochs, {});
   ASSERT_TRUE(store.Reserve(kSlots + 1).ok());
   FillWithBytes(kSlots, &store);
   for (const auto& [value, type] :
        {std::pair(-0.5f, Datatype::kFloat16), std::pair(0.1f, Datatype::kFloat32)}) {
     const std::vector<float> vector(kDimension, value);
     ASSERT_TRUE(store.Write(kSlots, vector.data()));
-    EXPECT_EQ(VectorStore::TypeOf(store.Row(1)), type);
-    EXPECT_LE(store.memory_bytes(),
-              kSlots * (kDimension + 1) * ComponentBytes(type) + 3 * kPageBytes);
-    ExpectContents(store, kSlots, /*stored_as_bytes=*/false);
+    EXPECT_EQ(store.cached_bytes(), (kSlots + 1) * RoundUp(kDimension * ComponentBytes(type), 4));
+    ExpectContents(store, kSlots, /*is_narrow=*/type != Datatype::kFloat32);
     EXPECT_TRUE(SameBits(ReadStoredVector(store, kSlots), vector));
   }
 }
@@ -115,19 +114,19 @@ TEST(VectorStore, WidensFromBytesToHalvesToFloats) {
 TEST(VectorStore, StoresByteValuesAsBytes) {
   constexpr uint64_t kSlots = 1000;
   EpochManager epochs;
-  VectorStore store(kDimension, true, epochs);
+  VectorStore store({.dimension = kDimension}, epochs, {});
   ASSERT_TRUE(store.Reserve(kSlots).ok());
   FillWithBytes(kSlots, &store);
-  ExpectContents(store, kSlots, /*stored_as_bytes=*/true);
-  EXPECT_LE(store.memory_bytes(), kSlots * (kDimension + 1) + 3 * kPageBytes);
+  ExpectContents(store, kSlots, /*is_narrow=*/true);
+  EXPECT_EQ(store.cached_bytes(), kSlots * RoundUp(kDimension, 4));
 }
 
-TEST(VectorStore, StoresFloatsUnlessBytesArePreferred) {
+TEST(VectorStore, StoresFloatsWithoutQuantization) {
   EpochManager epochs;
-  VectorStore store(kDimension, false, epochs);
+  VectorStore store({.dimension = kDimension, .quantization = Quantization::kNone}, epochs, {});
   ASSERT_TRUE(store.Reserve(1).ok());
   ASSERT_TRUE(store.Write(0, ByteValuedVector(0).data()));
-  EXPECT_FALSE(VectorStore::IsBytes(store.Row(0)));
+  EXPECT_TRUE(VectorStore::IsFloats(store.Row(0)));
   EXPECT_TRUE(SameBits(ReadStoredVector(store, 0), ByteValuedVector(0)));
 }
 
@@ -135,19 +134,19 @@ TEST(VectorStore, ConvertsToFloatsOnFirstNonByteVector) {
   constexpr uint64_t kSlots = 1000;
   constexpr Slot kNonByteSlot = 700;
   EpochManager epochs;
-  VectorStore store(kDimension, true, epochs);
+  VectorStore store({.dimension = kDimension}, epochs, {});
   ASSERT_TRUE(store.Reserve(kSlots).ok());
   FillWithBytes(kNonByteSlot, &store);
-  const uint64_t bytes_before = store.memory_bytes();
+  const uint64_t bytes_before = store.cached_bytes();
   std::vector<float> non_byte = ByteValuedVector(kNonByteSlot);
   non_byte[5] = -0.0f;
   ASSERT_TRUE(store.Write(kNonByteSlot, non_byte.data()));
   ASSERT_TRUE(store.Write(kNonByteSlot + 1, ByteValuedVector(kNonByteSlot + 1).data()));
-  ExpectContents(store, kNonByteSlot, /*stored_as_bytes=*/false);
+  ExpectContents(store, kNonByteSlot, /*is_narrow=*/false);
   EXPECT_TRUE(SameBits(ReadStoredVector(store, kNonByteSlot), non_byte));
   EXPECT_TRUE(
       SameBits(ReadStoredVector(store, kNonByteSlot + 1), ByteValuedVector(kNonByteSlot + 1)));
-  EXPECT_GT(store.memory_bytes(), 3 * bytes_before);
+  EXPECT_GT(store.cached_bytes(), 3 * bytes_before);
 }
 
 // The store allocates memory in 16 MiB slabs. A vector of 65,535 floats takes 256 KiB, so a slab
@@ -156,7 +155,7 @@ TEST(VectorStore, ConvertsOnlyTheAffectedSlab) {
   constexpr size_t kLargeDimension = kDimensionMax;
   constexpr uint64_t kSlots = 130;
   EpochManager epochs;
-  VectorStore store(kLargeDimension, true, epochs);
+  VectorStore store({.dimension = kLargeDimension}, epochs, {});
   ASSERT_TRUE(store.Reserve(kSlots).ok());
   for (uint64_t i = 0; i < kSlots; ++i) {
     std::vector<float> vector = ByteValuedVector(i, kLargeDimension);
@@ -167,14 +166,14 @@ TEST(VectorStore, ConvertsOnlyTheAffectedSlab) {
     std::vector<float> vector = ByteValuedVector(i, kLargeDimension);
     if (i == 64) vector[kLargeDimension - 1] = 0.5f;
     const auto slot = static_cast<Slot>(i);
-    EXPECT_EQ(VectorStore::IsBytes(store.Row(slot)), i < 64 || i >= 128) << i;
+    EXPECT_EQ(!VectorStore::IsFloats(store.Row(slot)), i < 64 || i >= 128) << i;
     EXPECT_TRUE(SameBits(ReadStoredVector(store, slot), vector)) << i;
   }
 }
 
 TEST(VectorStore, ByteRowStaysReadableAfterConversionWhileEpochGuardIsHeld) {
   EpochManager epochs;
-  VectorStore store(kDimension, true, epochs);
+  VectorStore store({.dimension = kDimension}, epochs, {});
   ASSERT_TRUE(store.Reserve(2).ok());
   ASSERT_TRUE(store.Write(0, ByteValuedVector(0).data()));
   std::vector<float> before(kDimension);
@@ -195,7 +194,7 @@ TEST(VectorStore, ReadsAreCorrectDuringConcurrentConversion) {
   constexpr uint64_t kSlots = 3000;
   constexpr size_t kLargeDimension = 4096;  // 1,024 slots per slab.
   EpochManager epochs;
-  VectorStore store(kLargeDimension, true, epochs);
+  VectorStore store({.dimension = kLargeDimension}, epochs, {});
   ASSERT_TRUE(store.Reserve(kSlots).ok());
   std::atomic<uint64_t> visible{0};
   std::atomic<uint64_t> mismatch_count{0};
@@ -249,7 +248,7 @@ TEST(VectorStore, ByteAndFloatStorageGiveSameDistances) {
         ASSERT_TRUE(floats->Put(vectors[i], testing::LabelOf(i)).ok());
       }
       if (quantization == Quantization::kSq8) {
-        ASSERT_LT(bytes->Stats().memory_bytes, floats->Stats().memory_bytes);
+        ASSERT_LT(bytes->Stats().cached_bytes, floats->Stats().cached_bytes);
       }
       for (const auto& query : queries) {
         const auto a = SearchOrDie(*bytes, query, {.k = 50, .exact = true});
@@ -264,8 +263,6 @@ TEST(VectorStore, ByteAndFloatStorageGiveSameDistances) {
   }
 }
 
-// A checkpoint records whether each block's vectors fit in bytes. A block's type can
-// differ from that of the in-memory slab that holds the same vectors.
 TEST(VectorStore, RestoresFromCheckpoint) {
   constexpr size_t kCount = 5000;
   constexpr uint32_t kLargeDimension = 4096;  // 1,024 slots per slab, 256 per block.
@@ -292,6 +289,49 @@ TEST(VectorStore, RestoresFromCheckpoint) {
   // The loaded index still converts byte slabs to floats when needed.
   ASSERT_TRUE((*loaded)->Put(std::vector<float>(kLargeDimension, 0.5f), kCount).ok());
   EXPECT_TRUE(SameBits(*(*loaded)->GetVector(0), vector_of(0)));
+}
+
+TEST(VectorStore, ReadsAreExactWhileSlotsAreReusedAndTheCacheIsEvictedAndFilled) {
+  constexpr uint64_t kPoints = 300;
+  constexpr uint32_t kLargeDimension = 16'384;  // 256 slots per slab.
+  const auto source = std::make_shared<testing::FakeVectorSource>();
+  const auto index = MakeIndex(
+      {.dimension = kLargeDimension, .m = 2, .ef_construction = 2, .vector_source = source});
+  const auto put = [&](uint64_t version) {
+    std::vector<float> vector = ByteValuedVector(version, kLargeDimension);
+    vector[0] = static_cast<float>(version % 256);
+    vector[1] = static_cast<float>(version / 256) + (version % 100 == 0 ? 0.5f : 0.0f);
+    source->Add(vector);
+    return std::pair(index->Put(vector, version).value(), Fingerprint(vector));
+  };
+  std::vector<std::pair<Slot, uint64_t>> points;
+  for (uint64_t i = 0; i < kPoints; ++i) points.push_back(put(i));
+  std::atomic<bool> stop{false};
+  std::thread filler([&] {
+    while (!stop) index->FillCache();
+  });
+  std::thread evictor([&] {
+    for (uint64_t i = 0; !stop; ++i) {
+      index->GetVector(static_cast<Slot>(i % kPoints)).status().IgnoreError();
+      if (i % 200 == 0) index->ReleaseCache(i % 400 == 0 ? 1 : UINT64_MAX);
+    }
+  });
+  Random random(1);
+  for (uint64_t version = kPoints; version < 3 * kPoints; ++version) {
+    auto& point = points[random.Below(kPoints)];
+    index->Delete(std::exchange(point, put(version)).first);
+    index->IndexPending(2);
+    index->Consolidate();
+    const auto [slot, fingerprint] = points[random.Below(kPoints)];
+    EXPECT_EQ(Fingerprint(index->GetVector(slot).value()), fingerprint);
+  }
+  stop = true;
+  filler.join();
+  evictor.join();
+  testing::FillAll(*index);
+  source->SetError(Internal("must not be read"));
+  for (const auto& [slot, fingerprint] : points)
+    EXPECT_EQ(Fingerprint(index->GetVector(slot).value()), fingerprint);
 }
 
 }  // namespace

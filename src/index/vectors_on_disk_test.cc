@@ -4,16 +4,17 @@
 #include <filesystem>
 #include <map>
 
-#include "index/external_vectors.h"
 #include "index/hnsw_index.h"
 #include "index/search/example_search.h"
 #include "index/search_trace.h"
+#include "index/testing/fake_vector_source.h"
 #include "index/testing/fixtures.h"
 
 namespace vectron::index {
 namespace {
 
 using testing::ClusteredVectors;
+using testing::FakeVectorSource;
 using testing::IndexAll;
 using testing::SearchOrDie;
 using testing::TempFile;
@@ -21,26 +22,6 @@ using testing::Vectors;
 
 constexpr uint32_t kDiskDimension = 128;
 constexpr size_t kDiskCount = 3000;  // More vectors than fit in the index's cache.
-
-// Stands in for the on-disk store from which the index reads full-precision vectors. Like the real
-// store, it cannot return a deleted vector.
-struct FakeVectorSource final : VectorSource {
-  StatusOr<bool> Read(uint64_t label, uint64_t fingerprint,
-                      std::span<float> vector) const override {
-    ++read_count;
-    VECTRON_RETURN_IF_ERROR(error);
-    if (label == unreadable_label) return Internal("I/O error");
-    const auto it = vectors.find(label);
-    if (it == vectors.end() || Fingerprint(it->second) != fingerprint) return false;
-    std::copy(it->second.begin(), it->second.end(), vector.begin());
-    return true;
-  }
-
-  std::map<uint64_t, std::vector<float>> vectors;
-  mutable uint64_t read_count = 0;
-  Status error;
-  std::optional<uint64_t> unreadable_label;
-};
 
 class VectorsOnDisk : public ::testing::Test {
  protected:
@@ -50,34 +31,31 @@ class VectorsOnDisk : public ::testing::Test {
             .m = 8,
             .ef_construction = 40,
             .vector_source = source_,
+            .on_disk = true,
             .full_scan_threshold_components = 0};  // Use the graph even if the index is small.
   }
   static IndexOptions InMemoryOptions(IndexOptions options) {
-    options.vector_source = nullptr;
+    options.on_disk = false;
     return options;
   }
   std::vector<Slot> Add(VectorIndex& index, const Vectors& vectors, uint64_t first_label = 0) {
     std::vector<Slot> slots;
     for (size_t i = 0; i < vectors.size(); ++i) {
-      source_->vectors[first_label + i] = vectors[i];
+      source_->Add(vectors_[first_label + i] = vectors[i]);
       slots.push_back(index.Put(vectors[i], first_label + i).value());
     }
     IndexAll(index);
     return slots;
   }
-  void Remove(VectorIndex& index, Slot slot) {
-    source_->vectors.erase(index.Label(slot));
-    index.Delete(slot);
-  }
   std::unique_ptr<VectorIndex> Reload(VectorIndex& index, const IndexOptions& options) {
     EXPECT_EQ(index.WriteCheckpoint(*index.TakeSnapshot(), file_.path(), 0), OkStatus());
-    const auto vector_of = [&](Slot, uint64_t label) { return source_->vectors.at(label); };
+    const auto vector_of = [&](Slot, uint64_t label) { return vectors_.at(label); };
     return testing::LoadWithVectors(options, file_.path(), vector_of).value();
   }
   void ExpectExactDistances(const VectorIndex& index, const Vectors& queries) const {
     for (const auto& query : queries) {
       for (const Hit& hit : SearchOrDie(index, query, {})) {
-        EXPECT_EQ(hit.distance, index.Distance(query, source_->vectors.at(hit.label)).value());
+        EXPECT_EQ(hit.distance, index.Distance(query, vectors_.at(hit.label)).value());
       }
     }
   }
@@ -93,6 +71,7 @@ class VectorsOnDisk : public ::testing::Test {
   }
 
   const std::shared_ptr<FakeVectorSource> source_ = std::make_shared<FakeVectorSource>();
+  std::map<uint64_t, std::vector<float>> vectors_;  // By label.
   const TempFile file_;
 };
 
@@ -106,12 +85,12 @@ TEST_F(VectorsOnDisk, ResultsMatchInMemoryIndexBeforeAndAfterACheckpoint) {
     Add(*on_disk, vectors);
     Add(*in_memory, vectors);
     ExpectSameResults(*on_disk, *in_memory);
-    EXPECT_LE(on_disk->Stats().memory_bytes + float_bytes / 2, in_memory->Stats().memory_bytes);
+    EXPECT_EQ(on_disk->Stats().memory_bytes, in_memory->Stats().memory_bytes);
+    EXPECT_LE(on_disk->Stats().cached_bytes, float_bytes / 2);
+    EXPECT_EQ(in_memory->Stats().cached_bytes, float_bytes);
 
     const auto loaded = Reload(*on_disk, on_disk->options());
     EXPECT_LT(std::filesystem::file_size(file_.path()), float_bytes / 2);
-    EXPECT_EQ(ReasonOf(VectorIndex::Load(in_memory->options(), file_.path()).status()),
-              Reason::kInvalidArgument);
     ExpectSameResults(*loaded, *Reload(*in_memory, in_memory->options()));
   }
 }
@@ -121,7 +100,7 @@ TEST_F(VectorsOnDisk, CheckpointHoldsLowBitCodes) {
   options.quantization = Quantization::kRabitq2;
   const auto index = testing::CreateOrDie(options);
   const std::vector<Slot> slots = Add(*index, ClusteredVectors(kDiskCount, kDiskDimension, 1));
-  for (size_t i = 0; i < slots.size(); i += 10) Remove(*index, slots[i]);
+  for (size_t i = 0; i < slots.size(); i += 10) index->Delete(slots[i]);
   const auto loaded = Reload(*index, options);
   const Vectors queries = ClusteredVectors(20, kDiskDimension, 3);
   for (const auto& query : queries) {
@@ -163,7 +142,7 @@ TEST_F(VectorsOnDisk, DeletedNodesWithoutVectorsDoNotHurtRecall) {
     for (auto first = vectors.begin(); first != vectors.end(); first += 600) {
       const auto first_label = static_cast<uint64_t>(first - vectors.begin());
       const std::vector<Slot> slots = Add(*index, Vectors(first, first + 600), first_label);
-      for (size_t i = 0; i < slots.size(); i += 11) Remove(*index, slots[i]);
+      for (size_t i = 0; i < slots.size(); i += 11) index->Delete(slots[i]);
       index = Reload(*index, options);
     }
     ASSERT_GT(index->Stats().deleted_count, 500u);
@@ -178,7 +157,7 @@ TEST_F(VectorsOnDisk, DuplicateOfADeletedVectorHasExactDistance) {
   const Vectors vectors = ClusteredVectors(100, kDiskDimension, 1);
   const std::vector<Slot> slots = Add(*index, vectors);
   Add(*index, {vectors[7]}, 100);
-  Remove(*index, slots[7]);
+  index->Delete(slots[7]);
   const auto loaded = Reload(*index, OnDiskOptions());
   const std::vector<Hit> hits = SearchOrDie(*loaded, vectors[7], {.k = 100, .ef = 100});
   EXPECT_EQ(hits.front().label, 100u);
@@ -191,7 +170,7 @@ TEST_F(VectorsOnDisk, DuplicatesOfDeletedVectorsAreFoundAfterQuantizerTraining) 
   const auto first = vectors.begin();
   const std::vector<Slot> slots = Add(*index, Vectors(first, first + 500));
   Add(*index, Vectors(first, first + 10), vectors.size());
-  for (size_t i = 0; i < 10; ++i) Remove(*index, slots[i]);
+  for (size_t i = 0; i < 10; ++i) index->Delete(slots[i]);
   index = Reload(*index, OnDiskOptions());  // Empties the cache.
   Add(*index, Vectors(first + 500, vectors.end()), 500);
   for (size_t i = 0; i < 10; ++i) {
@@ -203,12 +182,27 @@ TEST_F(VectorsOnDisk, VectorIsFoundAfterReadErrorDuringQuantizerTraining) {
   const auto index = testing::CreateOrDie(OnDiskOptions());
   const Vectors vectors = ClusteredVectors(kDiskCount, kDiskDimension, 1);
   for (size_t i = 0; i < vectors.size(); ++i) {
-    source_->vectors[i] = vectors[i];
+    source_->Add(vectors[i]);
     ASSERT_TRUE(index->Put(vectors[i], i).ok());
   }
-  source_->unreadable_label = 500;
+  source_->SetError(Internal("I/O error"), 500);
   index->IndexPending(1);
-  source_->unreadable_label.reset();
+  source_->SetError(OkStatus());
+  index->IndexPending(1);
+  EXPECT_NE(static_cast<const HnswIndex&>(*index).core().codes.current(), nullptr);
+  EXPECT_EQ(SearchOrDie(*index, vectors[500], {.k = 1, .exact = true}).front().label, 500u);
+}
+
+// The vector of a point whose payload changes disappears until its slot has the new label.
+TEST_F(VectorsOnDisk, VectorIsFoundAfterItDisappearedDuringTheFirstTraining) {
+  const auto index = testing::CreateOrDie(OnDiskOptions());
+  const Vectors vectors = ClusteredVectors(kDiskCount, kDiskDimension, 1);
+  for (size_t i = 0; i < vectors.size(); ++i) {
+    if (i != 500) source_->Add(vectors[i]);
+    ASSERT_TRUE(index->Put(vectors[i], i).ok());
+  }
+  index->IndexPending(1);
+  source_->Add(vectors[500]);
   index->IndexPending(1);
   EXPECT_NE(static_cast<const HnswIndex&>(*index).core().codes.current(), nullptr);
   EXPECT_EQ(SearchOrDie(*index, vectors[500], {.k = 1, .exact = true}).front().label, 500u);
@@ -219,12 +213,12 @@ TEST_F(VectorsOnDisk, SearchWithoutRescoringReadsNoVectors) {
     SCOPED_TRACE(MetricName(metric));
     IndexOptions options = OnDiskOptions(metric);
     options.quantization = Quantization::kRabitq1;
-    source_->error = OkStatus();
+    source_->SetError(OkStatus());
     const auto built = testing::CreateOrDie(options);
     const Vectors vectors = ClusteredVectors(1100, kDiskDimension, 1);
     Add(*built, vectors);
     const auto index = Reload(*built, options);
-    source_->error = Internal("must not be read");
+    source_->SetError(Internal("must not be read"));
     for (size_t i = 0; i < 3; ++i) {
       EXPECT_EQ(index->Search(vectors[i], {.rescore = false}).status(), OkStatus());
     }
@@ -240,7 +234,7 @@ TEST_F(VectorsOnDisk, LowBitCodesBoundTheReadsOfInsertionsDeletionsAndSearches) 
   const std::vector<Slot> slots = Add(*index, {vectors.begin(), vectors.begin() + kDiskCount});
   source_->read_count = 0;
   Add(*index, {vectors.begin() + kDiskCount, vectors.end()}, kDiskCount);
-  for (size_t i = 0; i < slots.size(); i += 3) Remove(*index, slots[i]);
+  for (size_t i = 0; i < slots.size(); i += 3) index->Delete(slots[i]);
   testing::ConsolidateAll(*index);
   EXPECT_LT(source_->read_count, 200u);
 
@@ -310,17 +304,147 @@ TEST_F(VectorsOnDisk, SearchFailsIfAVectorCannotBeRead) {
   const Vectors vectors = ClusteredVectors(kDiskCount, kDiskDimension, 1);
   Add(*built, vectors);
   const auto index = Reload(*built, OnDiskOptions());
-  source_->error = Corruption("bad checksum");
-  EXPECT_EQ(index->Search(vectors[0], {}).status(), source_->error);
-  EXPECT_EQ(index->Search(vectors[0], {.exact = true}).status(), source_->error);
-  EXPECT_EQ(index->Search(vectors[0], {.ignore_codes = true}).status(), source_->error);
-  EXPECT_EQ(index->Distance(vectors[0], Slot{0}).status(), source_->error);
-  EXPECT_EQ(index->GetVector(0).status(), source_->error);
-  source_->error = OkStatus();
-  source_->vectors.erase(0);
-  EXPECT_EQ(ReasonOf(index->Search(vectors[0], {}).status()), Reason::kInternal);
-  source_->vectors[0] = vectors[0];
+  const Status error = Corruption("bad checksum");
+  source_->SetError(error);
+  EXPECT_EQ(index->Search(vectors[0], {}).status(), error);
+  EXPECT_EQ(index->Search(vectors[0], {.exact = true}).status(), error);
+  EXPECT_EQ(index->Search(vectors[0], {.ignore_codes = true}).status(), error);
+  EXPECT_EQ(index->Distance(vectors[0], Slot{0}).status(), error);
+  EXPECT_EQ(index->GetVector(0).status(), error);
+  source_->SetError(OkStatus());
   EXPECT_EQ(SearchOrDie(*index, vectors[0], {}).front().label, 0u);
+}
+
+// An index whose cache has a budget. The process is taken to hold only other_bytes_ and the cache.
+class CachedVectors : public VectorsOnDisk {
+ protected:
+  static constexpr uint64_t kLimitBytes = 100 << 20;
+  static constexpr uint64_t kRowBytes = kDiskDimension * sizeof(float);
+
+  IndexOptions Options() {
+    IndexOptions options = InMemoryOptions(OnDiskOptions());
+    options.cache_budget = &budget_;
+    return options;
+  }
+  void SetOtherBytes(uint64_t bytes) {
+    other_bytes_ = bytes;
+    budget_.Tick();
+  }
+
+  uint64_t other_bytes_ = 0;
+  CacheBudget budget_{kLimitBytes, [this] { return other_bytes_ + budget_.cached_bytes(); }};
+};
+
+TEST_F(CachedVectors, EvictionAndRefillChangeNeitherResultsNorRequiredMemory) {
+  auto index = testing::CreateOrDie(Options());
+  const Vectors vectors = ClusteredVectors(kDiskCount, kDiskDimension, 1);
+  Add(*index, vectors);
+  const std::vector<Hit> expected = SearchOrDie(*index, vectors[0], {});
+  const uint64_t required_bytes = index->Stats().memory_bytes;
+  EXPECT_EQ(source_->read_count, 0u);
+  EXPECT_EQ(budget_.cached_bytes(), kDiskCount * kRowBytes);
+
+  SetOtherBytes(kLimitBytes * 2 / 3);
+  EXPECT_FALSE(index->HasVectorsInMemory());
+  EXPECT_FALSE(index->FillCache());
+  EXPECT_EQ(index->Stats().cached_bytes, 0u);
+  EXPECT_EQ(index->Stats().memory_bytes, required_bytes);
+  EXPECT_EQ(SearchOrDie(*index, vectors[0], {}), expected);
+  EXPECT_GT(source_->read_count, 10u);
+  EXPECT_LE(source_->batch_count, 3u);
+
+  SetOtherBytes(0);
+  testing::FillAll(*index);
+  EXPECT_TRUE(index->HasVectorsInMemory());
+  EXPECT_EQ(index->Stats().cached_bytes, kDiskCount * kRowBytes);
+  source_->SetError(Internal("must not be read"));
+  EXPECT_EQ(SearchOrDie(*index, vectors[0], {}), expected);
+  index.reset();
+  EXPECT_EQ(budget_.cached_bytes(), 0u);
+}
+
+TEST_F(CachedVectors, CacheStopsGrowingAtItsBudget) {
+  constexpr uint64_t kRoomBytes = 1000 * kRowBytes;
+  SetOtherBytes(budget_.memory_limit().high_watermark_bytes() - kLimitBytes / 10 - kRoomBytes);
+  const auto index = testing::CreateOrDie(Options());
+  const Vectors vectors = ClusteredVectors(kDiskCount, kDiskDimension, 1);
+  Add(*index, vectors);
+  testing::FillAll(*index);
+  EXPECT_EQ(budget_.cached_bytes(), kRoomBytes);
+  EXPECT_FALSE(index->HasVectorsInMemory());
+  for (Slot slot = 0; slot < kDiskCount; ++slot)
+    ASSERT_EQ(index->GetVector(slot).value(), vectors[slot]);
+}
+
+TEST_F(CachedVectors, LoadedIndexServesAtOnceAndFillsLaterDespiteAReadError) {
+  const auto built = testing::CreateOrDie(Options());
+  const Vectors vectors = ClusteredVectors(kDiskCount, kDiskDimension, 1);
+  Add(*built, vectors);
+  ASSERT_EQ(built->WriteCheckpoint(*built->TakeSnapshot(), file_.path(), 0), OkStatus());
+  const auto index = VectorIndex::Load(built->options(), file_.path()).value();
+  ASSERT_FALSE(index->NeedsVectors());
+  ASSERT_TRUE(index->FinishLoad().empty());
+  EXPECT_EQ(source_->read_count, 0u);
+  EXPECT_EQ(SearchOrDie(*index, vectors[0], {}), SearchOrDie(*built, vectors[0], {}));
+
+  source_->SetError(Internal("I/O error"), 1500);
+  testing::FillAll(*index);
+  source_->SetError(OkStatus());
+  EXPECT_FALSE(index->HasVectorsInMemory());
+  testing::FillAll(*index);
+  EXPECT_TRUE(index->HasVectorsInMemory());
+  EXPECT_EQ(index->Stats().cached_bytes, kDiskCount * kRowBytes);
+}
+
+TEST_F(CachedVectors, BatchOfInsertionsDoesNotKeepEvictedVectorsInMemory) {
+  IndexOptions options = Options();
+  options.bulk_backlog_min = 100;
+  const auto index = testing::CreateOrDie(options);
+  for (const auto& vector : ClusteredVectors(kDiskCount, kDiskDimension, 1)) {
+    source_->Add(vector);
+    ASSERT_TRUE(index->Put(vector, 0).ok());
+  }
+  index->IndexPending(1);
+  EXPECT_EQ(index->ReleaseCache(1), kDiskCount * kRowBytes);
+  // If the evicted bytes were still waiting to be freed, the budget would see room for them.
+  SetOtherBytes(budget_.memory_limit().high_watermark_bytes() - kLimitBytes / 10);
+  EXPECT_FALSE(index->FillCache());
+  IndexAll(*index);
+  EXPECT_GE(testing::RecallAt10(*index, ClusteredVectors(20, kDiskDimension, 2), 100), 0.95);
+}
+
+TEST_F(CachedVectors, ByteVectorsAreHeldOnlyAsCodesUntilOneIsNotByteValued) {
+  auto index = testing::CreateOrDie(Options());
+  const Vectors vectors = testing::ByteVectors(kDiskCount, kDiskDimension, 1);
+  Add(*index, vectors);
+  testing::FillAll(*index);
+  EXPECT_EQ(index->Stats().cached_bytes, 0u);
+  index = Reload(*index, Options());
+  EXPECT_TRUE(index->HasVectorsInMemory());
+  EXPECT_EQ(index->GetVector(7).value(), vectors[7]);
+  ExpectExactDistances(*index, ClusteredVectors(5, kDiskDimension, 2));
+  EXPECT_EQ(index->Stats().cached_bytes, 0u);
+  EXPECT_EQ(source_->read_count, 0u);
+
+  Vectors inexact = {vectors[0]};
+  inexact[0][0] += 0.25f;
+  Add(*index, inexact, kDiskCount);
+  testing::FillAll(*index);
+  EXPECT_EQ(index->Stats().cached_bytes, (kDiskCount + 1) * kRowBytes);
+  ExpectExactDistances(*index, {vectors[0]});
+}
+
+TEST_F(CachedVectors, VectorsWithoutQuantizationAreRequired) {
+  IndexOptions options = Options();
+  options.quantization = Quantization::kNone;
+  SetOtherBytes(kLimitBytes);
+  const auto built = testing::CreateOrDie(options);
+  Add(*built, ClusteredVectors(500, kDiskDimension, 1));
+  const auto index = Reload(*built, options);
+  EXPECT_EQ(index->ReleaseCache(UINT64_MAX), 0u);
+  EXPECT_GT(index->Stats().memory_bytes, 500 * kRowBytes);
+  source_->SetError(Internal("must not be read"));
+  ExpectSameResults(*index, *built);
 }
 
 }  // namespace

@@ -57,6 +57,8 @@ bool IsCodeTooCoarse(const VectorSpace& space, const CodeSet& codes, Slot slot, 
 
 struct BulkBuilder::Batch {
   EpochManager::Guard guard;  // Keeps the codes and the candidates' slots valid.
+  // Keeps the rows valid if `search` uses floats. It delays freeing evicted vectors.
+  EpochManager::Guard row_guard;
   // The first entries are the nodes of `search`. The others are deleted or already in the graph.
   std::vector<UnindexedQueue::ClaimedEntry> entries;
   const CodeSet* codes = nullptr;  // The index's codes, if any.
@@ -92,7 +94,7 @@ bool BulkBuilder::MaybeStartBatch() {
                 slot_count / kSlotsPerBatchNodeMax, uint64_t{1}});
   const uint64_t backlog = core_.unindexed.CountUnclaimed();
   if (backlog < count_min) return false;
-  if (core_.external != nullptr) {
+  if (!core_.vectors.is_in_memory()) {
     // Without usable codes, a batch would read most vectors from disk.
     const EpochManager::Guard guard = core_.epochs.Enter();
     const auto any_codes = [](const CodeSet&) { return true; };
@@ -124,7 +126,7 @@ uint64_t BulkBuilder::LimitBatchSize(uint64_t count) const {
 
 void BulkBuilder::StartBatch(uint64_t count) {
   batch_ = std::make_shared<Batch>();
-  batch_->guard = core_.epochs.Enter();
+  batch_->guard = core_.epochs.EnterLong();
   std::vector<Slot> nodes;
   std::vector<UnindexedQueue::ClaimedEntry> others;
   UnindexedQueue::ClaimedEntry entry;
@@ -144,8 +146,9 @@ void BulkBuilder::StartBatch(uint64_t count) {
   const bool were_coarse = coarse_count_.exchange(0) * kCoarseDivisor > inserted_count_.exchange(0);
   const CodeSet* const codes = core_.codes.current();
   batch_->codes = codes;
-  batch_->uses_codes =
-      codes != nullptr && (core_.external != nullptr || !(were_coarse || codes->has_clipped_codes));
+  batch_->uses_codes = codes != nullptr && (!core_.vectors.is_in_memory() ||
+                                            !(were_coarse || codes->has_clipped_codes));
+  if (!batch_->uses_codes) batch_->row_guard = core_.epochs.Enter();
   if (partition_ == nullptr) partition_ = std::make_unique<Partition>();
   batch_->search.emplace(
       core_.options, core_.graph,
@@ -205,7 +208,7 @@ bool BulkBuilder::InsertFromCandidates(const Batch& batch, size_t position, Link
   const CodeSet* const codes = batch.codes;
   // Low-bit codes find the candidates, but floats in memory select better neighbors.
   const bool is_low_bit_in_memory =
-      codes != nullptr && codes->rabitq != nullptr && core_.external == nullptr;
+      codes != nullptr && codes->rabitq != nullptr && core_.vectors.is_in_memory();
   const Scorer scorer(core_.space, batch.uses_codes && !is_low_bit_in_memory ? codes : nullptr,
                       /*read_error=*/nullptr);
   const auto can_rank = [&](Slot neighbor) {

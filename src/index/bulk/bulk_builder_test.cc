@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "index/search_trace.h"
+#include "index/testing/fake_vector_source.h"
 #include "index/testing/fixtures.h"
 #include "index/testing/synthetic_datasets.h"
 
@@ -103,23 +104,6 @@ TEST(BulkBuilder, KeepsRecallOnSortedInputForEachMetric) {
   }
 }
 
-// Supplies vectors[label], and counts the reads.
-class CountingSource final : public VectorSource {
- public:
-  explicit CountingSource(const Vectors& vectors) : vectors_(vectors) {}
-
-  StatusOr<bool> Read(uint64_t label, uint64_t, std::span<float> vector) const override {
-    ++read_count;
-    std::copy(vectors_[label].begin(), vectors_[label].end(), vector.begin());
-    return true;
-  }
-
-  mutable std::atomic<uint64_t> read_count{0};
-
- private:
-  const Vectors& vectors_;
-};
-
 TEST(BulkBuilder, WorksWithEachCodeWidthAndReadsFewVectorsFromDisk) {
   constexpr size_t kOldCount = 1500;
   const Vectors vectors = ClusteredVectors(4000, 96, 1, 200);
@@ -128,12 +112,14 @@ TEST(BulkBuilder, WorksWithEachCodeWidthAndReadsFewVectorsFromDisk) {
     for (const bool on_disk : {false, true}) {
       if (on_disk && quantization == Quantization::kNone) continue;
       SCOPED_TRACE(std::string(QuantizationName(quantization)) + (on_disk ? " on disk" : ""));
-      const auto source = std::make_shared<CountingSource>(vectors);
+      const auto source = std::make_shared<testing::FakeVectorSource>();
       IndexOptions options = SmallBatchOptions(96);
       options.quantization = quantization;
-      if (on_disk) options.vector_source = source;
+      options.vector_source = source;
+      options.on_disk = on_disk;
       const auto index = MakeIndex(options);
       for (size_t i = 0; i < vectors.size(); ++i) {
+        source->Add(vectors[i]);
         ASSERT_TRUE(index->Put(vectors[i], i).ok());
         if (i == kOldCount) IndexAll(*index);
       }

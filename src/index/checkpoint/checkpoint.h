@@ -26,8 +26,8 @@ struct LiveSlots {
 // Writes a checkpoint while the index continues to be updated. Labels and fingerprints are saved
 // exactly as of the snapshot, which prevents their slots from being freed. Graph links are not part
 // of the snapshot: the writer saves each node's current links. Deleted nodes that are still in the
-// graph are saved too, so the loaded graph can be searched without being repaired first. If the
-// index keeps its full vectors on disk (see VectorSource), the quantized codes are saved too.
+// graph are saved too, so the loaded graph can be searched without being repaired first. The
+// quantized codes are saved, so that loading needs no vectors.
 class CheckpointWriter {
  public:
   CheckpointWriter(const IndexCore& core, const LiveSlots& live_slots)
@@ -49,7 +49,6 @@ class CheckpointWriter {
   Status WriteQuantizer(File* file);
   Status WriteSlots(uint64_t first, uint64_t count, File* file);
   void CollectVectors(uint64_t first, uint64_t count);
-  void CollectRow(Slot slot);
   void CollectLinks(uint64_t first);
 
   const IndexCore& core_;
@@ -62,8 +61,6 @@ class CheckpointWriter {
   std::vector<uint8_t> flags_;
   std::vector<uint64_t> labels_;
   std::vector<std::byte> rows_;
-  Datatype datatype_ = Datatype::kUint8;
-  std::vector<float> vector_;
   std::vector<Slot> links_;
   std::vector<std::byte> payload_;
 };
@@ -84,16 +81,13 @@ class CheckpointReader {
   const std::vector<Slot>& dead() const { return dead_; }
   // The slots that hold no vector, in ascending order.
   const std::vector<Slot>& free() const { return free_; }
-  // For an index without a VectorSource: the fingerprint of each slot's vector, or 0 if it has
-  // none. Can be called once.
-  std::vector<uint64_t> TakeFingerprints() { return std::move(fingerprints_); }
+  bool has_codes() const { return has_codes_; }
 
  private:
   struct Worker;  // The state of one reader thread.
   using RunReader = Status (CheckpointReader::*)(const CheckpointFile& file,
                                                  const CheckpointFile::Run& run, Worker* worker);
 
-  Status ReserveSlots(const CheckpointFile& file);
   Status CheckOptions(const CheckpointFile& file) const;
   Status ReadQuantizer(const CheckpointFile& file);
   // Calls `read` for every run (contiguous range of slots) in the file, with one thread per worker.
@@ -112,7 +106,7 @@ class CheckpointReader {
   IndexCore& core_;
   std::function<Status(uint64_t)> reserve_;
   uint64_t slot_count_ = 0;
-  std::vector<uint64_t> fingerprints_;  // By slot.
+  bool has_codes_ = false;
   bool has_lossy_codes_ = false;
   // For each slot, its SlotFlags from the file, plus a bit (kSlotLostLinks) that is set if the
   // node has too few valid links and must be inserted into the graph again.

@@ -9,7 +9,6 @@
 #include <cerrno>
 #include <cstring>
 
-#include "index/components.h"
 #include "index/graph/graph.h"
 
 namespace vectron::index {
@@ -131,7 +130,9 @@ Status CheckpointFile::AddRun(const Block& vectors, uint64_t* offset, uint64_t f
       header.slot_count > header.payload_bytes) {
     return CorruptionError(vectors, "vector block has an unexpected slot range");
   }
-  if (!IsDatatype(header.datatype)) return CorruptionError(vectors, "unknown datatype");
+  if (!runs_.empty() && header.type != runs_.front().vectors.header.type) {
+    return CorruptionError(vectors, "vector blocks have different types");
+  }
   Block links;
   VECTRON_RETURN_IF_ERROR(NextBlock(offset, &links));
   if (links.header.type != BlockType::kLinks || links.header.first_slot != first_slot ||

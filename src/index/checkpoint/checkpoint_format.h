@@ -9,8 +9,8 @@ namespace vectron::index {
 // The file holds no vectors, because the caller stores them (ADR 70).
 // 1. CheckpointHeader.
 // 2. A kQuantizer block, if the vectors are quantized.
-// 3. For each run (contiguous range) of slots, in ascending order and without gaps: a
-//    kFingerprints or kCodes block, then a kLinks block.
+// 3. For each run (contiguous range) of slots, in ascending order and without gaps: a kCodes block,
+//    then a kLinks block.
 // 4. A kFooter block, which ends the file.
 
 static_assert(std::endian::native == std::endian::little);
@@ -39,21 +39,21 @@ enum class BlockType : uint32_t {
   // - SQ8: the minimum of each dimension, then the range (max - min) of each dimension.
   // - RaBitQ: the centroid, then a bound on the residual norm (RabitqQuantizer::radius).
   kQuantizer = 1,
-  // One byte of SlotFlags per slot, then the 64-bit labels (external ids) of the slots with
-  // kSlotOccupied, then the 64-bit fingerprints of their vectors.
+  // Like kCodes, but never with codes. Version 1.0 wrote this unless the vectors were on_disk.
   kFingerprints = 2,
   // For each slot with kSlotIndexed: its parent in the graph's spanning tree (see GraphBuilder),
   // then, unless kSlotDuplicate is set, 2m links for layer 0 and m links per upper layer.
   kLinks = 3,
   kFooter = 4,  // CheckpointFooter
-  // Like kFingerprints, for an index that keeps its full vectors on disk (see VectorSource). If
-  // there is a kQuantizer block, each fingerprint is followed by the vector's code.
+  // One byte of SlotFlags per slot, then the 64-bit labels (external ids) of the slots with
+  // kSlotOccupied, then the 64-bit fingerprints of their vectors. If there is a kQuantizer block,
+  // each fingerprint is followed by the vector's code.
   kCodes = 5,
 };
 
 struct BlockHeader {
   BlockType type;
-  uint32_t datatype;  // For kFingerprints: a Datatype in which all vectors of the run fit.
+  uint32_t unused;
   uint64_t first_slot;
   uint64_t slot_count;
   uint64_t payload_bytes;

@@ -68,11 +68,14 @@ Status CheckpointReader::Read(const std::string& path) {
   VECTRON_RETURN_IF_ERROR(file.Open());
   VECTRON_RETURN_IF_ERROR(CheckOptions(file));
   slot_count_ = file.header().slot_count;
-  const Status reserved = ReserveSlots(file);
+  if (CacheBudget* const budget = core_.options.cache_budget) budget->MakeRoom(file.size_bytes());
+  const Status reserved = reserve_(slot_count_);
   if (!reserved.ok()) return Annotate(reserved, fmt::format("checkpoint {}", path));
   flags_ = std::make_unique<std::atomic<uint8_t>[]>(slot_count_);
-  fingerprints_.resize(slot_count_);
-  if (file.quantizer_block().has_value()) VECTRON_RETURN_IF_ERROR(ReadQuantizer(file));
+  if (file.quantizer_block().has_value()) {
+    VECTRON_RETURN_IF_ERROR(ReadQuantizer(file));
+    has_codes_ = file.runs().empty() || file.runs()[0].vectors.header.type == BlockType::kCodes;
+  }
 
   const auto worker_count = static_cast<int>(
       std::min<uint64_t>(file.size_bytes() / kBytesPerThread + 1, uint64_t{kThreadsMax}));
@@ -81,15 +84,13 @@ Status CheckpointReader::Read(const std::string& path) {
   VECTRON_RETURN_IF_ERROR(ForEachRun(file, &workers, &CheckpointReader::ReadVectors));
   VECTRON_RETURN_IF_ERROR(ForEachRun(file, &workers, &CheckpointReader::ReadLinks));
 
-  core_.vectors.FinishRestore(slot_count_);
   core_.slot_count.store(slot_count_, std::memory_order_release);
   Worker total;
   for (const Worker& worker : workers) {
     total.occupied_count += worker.occupied_count;
     total.indexed_vector_count += worker.indexed_vector_count;
   }
-  if (core_.external != nullptr)
-    core_.codes.FinishRestore(total.occupied_count, has_lossy_codes_ ? 1 : 0);
+  if (has_codes_) core_.codes.FinishRestore(total.occupied_count, has_lossy_codes_);
   const uint64_t orphan_count = MarkOrphanedDuplicatesUnindexed();
   const uint64_t live_count = RestoreSlotStates();
   core_.live_count.store(live_count);
@@ -103,21 +104,6 @@ Status CheckpointReader::Read(const std::string& path) {
   }
   ChooseEntryPoint();
   SpanningTreeRestorer(core_.graph, slot_count_).Run();
-  return OkStatus();
-}
-
-Status CheckpointReader::ReserveSlots(const CheckpointFile& file) {
-  VECTRON_RETURN_IF_ERROR(reserve_(slot_count_));
-  for (const CheckpointFile::Run& run : file.runs()) {
-    const BlockHeader& block = run.vectors.header;
-    if ((block.type == BlockType::kCodes) != (core_.external != nullptr)) {
-      return InvalidArgument("it was written with another on_disk setting");
-    }
-    if (core_.vectors.EnsureStorage(block.first_slot, block.slot_count,
-                                    static_cast<Datatype>(block.datatype)))
-      continue;
-    return MakeError(Reason::kOverloaded, fmt::format("out of memory for {} vectors", slot_count_));
-  }
   return OkStatus();
 }
 
@@ -212,7 +198,7 @@ Status CheckpointReader::ReadVectors(const CheckpointFile& file, const Checkpoin
     if (!valid) return file.CorruptionError(block, "invalid slot flags");
     occupied += flags[i] != 0;
   }
-  const CodeSet* const codes = core_.external != nullptr ? core_.codes.current() : nullptr;
+  const CodeSet* const codes = has_codes_ ? core_.codes.current() : nullptr;
   const uint64_t row_bytes = sizeof(uint64_t) + (codes != nullptr ? codes->serialized_bytes() : 0);
   if (payload.size() - count != occupied * (sizeof(uint64_t) + row_bytes)) {
     return file.CorruptionError(block, "block size does not match the number of used slots");
@@ -235,11 +221,10 @@ Status CheckpointReader::ReadVectors(const CheckpointFile& file, const Checkpoin
 }
 
 bool CheckpointReader::RestoreRow(Slot slot, const std::byte* row) {
-  uint64_t& fingerprint = fingerprints_[slot];
+  uint64_t fingerprint = 0;
   std::memcpy(&fingerprint, row, sizeof(fingerprint));
-  if (core_.external == nullptr) return true;
-  core_.external->RestoreFingerprint(slot, fingerprint);
-  if (core_.codes.current() == nullptr) return true;
+  core_.vectors.RestoreFingerprint(slot, fingerprint);
+  if (!has_codes_) return true;
   return core_.codes.RestoreSavedCode(slot,
                                       reinterpret_cast<const uint8_t*>(row + sizeof(fingerprint)));
 }
@@ -320,7 +305,7 @@ uint64_t CheckpointReader::MarkOrphanedDuplicatesUnindexed() {
     const int parent_flags =
         parent < slot_count_ ? flags_[parent].load(std::memory_order_relaxed) : 0;
     if ((parent_flags & (kSlotIndexed | kSlotDuplicate)) == kSlotIndexed &&
-        fingerprints_[slot] == fingerprints_[parent]) {
+        core_.vectors.Equal(slot, parent)) {
       continue;
     }
     core_.graph.SetParent(slot, kNoSlot);

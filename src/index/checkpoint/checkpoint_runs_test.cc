@@ -125,7 +125,7 @@ TEST_F(CheckpointRuns, FixtureHasExpectedLayout) {
   ASSERT_EQ(parts.blocks.size(), 1 + 2 * kRuns + 1);
   EXPECT_EQ(parts.blocks[0].header.type, BlockType::kQuantizer);
   for (size_t run = 0; run < kRuns; ++run) {
-    EXPECT_EQ(parts.blocks[VectorBlockIndex(run)].header.type, BlockType::kFingerprints);
+    EXPECT_EQ(parts.blocks[VectorBlockIndex(run)].header.type, BlockType::kCodes);
     EXPECT_EQ(parts.blocks[LinkBlockIndex(run)].header.type, BlockType::kLinks);
   }
   EXPECT_TRUE(JoinFile(parts) == *content_);

@@ -11,6 +11,7 @@
 #include "base/random.h"
 #include "base/runtime.h"
 #include "index/checkpoint/checkpoint_format.h"
+#include "index/testing/fake_vector_source.h"
 #include "index/testing/fixtures.h"
 
 namespace vectron::index {
@@ -156,10 +157,10 @@ TEST(Checkpoint, ContainsStateAsOfSnapshot) {
 }
 
 // As after a crash, many vectors have changed since the checkpoint: whole clusters, and scattered
-// vectors. Their nodes must still guide searches and insertions.
+// vectors. Their nodes must still guide searches and insertions, even without codes.
 TEST(Checkpoint, RecallSurvivesVectorsThatCannotBeRestored) {
   for (const Metric metric : {Metric::kL2, Metric::kCosine, Metric::kDot}) {
-    IndexOptions options = OptionsOf(24, metric);
+    IndexOptions options = OptionsOf(24, metric, Quantization::kNone);
     options.m = 8;
     options.ef_construction = 64;
     const auto index = MakeIndex(options);
@@ -170,7 +171,9 @@ TEST(Checkpoint, RecallSurvivesVectorsThatCannotBeRestored) {
     const TempFile file;
     Write(*index, file.path());
 
-    const auto loaded = VectorIndex::Load(index->options(), file.path()).value();
+    options = index->options();
+    options.vector_source = std::make_shared<testing::FakeVectorSource>();
+    const auto loaded = VectorIndex::Load(options, file.path()).value();
     std::vector<Slot> changed;
     for (Slot slot = 0; slot < old_vectors.size(); ++slot) {
       const bool has_changed = slot % 4 == 0 || old_vectors[slot][0] > old_vectors[1][0];
@@ -439,14 +442,32 @@ TEST_F(CheckpointCorruption, RejectsInvalidContentWithValidChecksums) {
     expect_rejected(kVectors,
                     [&](BlockHeader*, char* payload) { payload[1] = static_cast<char>(flags); });
   }
-  expect_rejected(kVectors, [](BlockHeader* header, char*) { header->datatype = 77; });
 }
 
-TEST_F(CheckpointCorruption, VectorsAreNotTruncatedToAWrongDatatype) {
-  WriteFile(file_.path(), WithModifiedBlock(1, [](BlockHeader* header, char*) {
-              header->datatype = static_cast<uint32_t>(Datatype::kUint8);
-            }));
-  EXPECT_FALSE(testing::LoadCopyOf(*index_, file_.path()).ok());
+TEST_F(CheckpointCorruption, FileOfVersionOneGetsItsCodesFromTheVectors) {
+  const size_t code_bytes = options_.dimension;
+  const size_t begin = block_offsets_[1];
+  BlockHeader header;
+  std::memcpy(&header, content_.data() + begin, sizeof(header));
+  const std::string payload = content_.substr(begin + sizeof(header), header.payload_bytes);
+  const size_t occupied = (payload.size() - header.slot_count) / (16 + code_bytes);
+  std::string stripped = payload.substr(0, header.slot_count + occupied * 8);
+  for (size_t at = stripped.size(); at < payload.size(); at += 8 + code_bytes)
+    stripped += payload.substr(at, 8);
+  header.type = BlockType::kFingerprints;
+  header.payload_bytes = stripped.size();
+  header.payload_hash = XXH3_64bits(stripped.data(), stripped.size());
+  header.header_hash = XXH3_64bits(&header, offsetof(BlockHeader, header_hash));
+  WriteFile(file_.path(), content_.substr(0, begin) +
+                              std::string(reinterpret_cast<char*>(&header), sizeof(header)) +
+                              stripped + content_.substr(block_offsets_[2]));
+
+  const auto loaded = testing::LoadCopyOf(*index_, file_.path()).value();
+  EXPECT_EQ(ContentOf(*loaded), ContentOf(*index_));
+  EXPECT_EQ(loaded->Stats().unindexed_vector_count, index_->Stats().unindexed_vector_count);
+  EXPECT_GE(RecallAt10(*loaded, ClusteredVectors(50, 6, 3), 64), 0.97);
+  Write(*loaded, file_.path());
+  EXPECT_EQ(ReadFile(file_.path()).size(), content_.size());
 }
 
 // If a neighbor list shrinks while the checkpoint writer copies it, the file can contain stale

@@ -38,9 +38,8 @@ class CheckpointWriter::File {
   }
 
   Status WriteBlock(BlockType type, uint64_t first_slot, uint64_t slot_count, const void* payload,
-                    size_t payload_bytes, Datatype datatype = {}) {
-    BlockHeader header{
-        type, static_cast<uint32_t>(datatype), first_slot, slot_count, payload_bytes, 0, 0};
+                    size_t payload_bytes) {
+    BlockHeader header{type, 0, first_slot, slot_count, payload_bytes, 0, 0};
     header.payload_hash = XXH3_64bits(payload, payload_bytes);
     header.header_hash = XXH3_64bits(&header, offsetof(BlockHeader, header_hash));
     VECTRON_RETURN_IF_ERROR(file_.Write(
@@ -103,8 +102,7 @@ Status CheckpointWriter::WriteQuantizer(File* file) {
   if (codes_ == nullptr) return OkStatus();
   const bool integral = codes_->sq8 != nullptr && codes_->sq8->integral();
   const bool is_lossy = codes_->has_clipped_codes || (integral && !codes_->lossless);
-  const QuantizerHeader prefix{codes_->sample_count, integral ? 1u : 0u,
-                               core_.external != nullptr && is_lossy ? 1u : 0u};
+  const QuantizerHeader prefix{codes_->sample_count, integral ? 1u : 0u, is_lossy ? 1u : 0u};
   const size_t bytes = core_.options.dimension * sizeof(float);
   Append(&payload_, &prefix, sizeof(prefix));
   if (codes_->sq8 != nullptr) {
@@ -115,8 +113,6 @@ Status CheckpointWriter::WriteQuantizer(File* file) {
     Append(&payload_, codes_->rabitq->centroid().data(), bytes);
     Append(&payload_, &radius, sizeof(radius));
   }
-  // An index with its vectors in memory recomputes the codes when it gets the vectors back.
-  if (core_.external == nullptr) codes_.reset();
   ++counts_.blocks;
   return file->WriteBlock(BlockType::kQuantizer, 0, 0, payload_.data(), payload_.size());
 }
@@ -131,10 +127,9 @@ Status CheckpointWriter::WriteSlots(uint64_t first, uint64_t count, File* file) 
   Append(&payload_, flags_.data(), flags_.size());
   Append(&payload_, labels_.data(), labels_.size() * sizeof(uint64_t));
   Append(&payload_, rows_.data(), rows_.size());
-  const BlockType type = core_.external != nullptr ? BlockType::kCodes : BlockType::kFingerprints;
   counts_.blocks += 2;
   VECTRON_RETURN_IF_ERROR(
-      file->WriteBlock(type, first, count, payload_.data(), payload_.size(), datatype_));
+      file->WriteBlock(BlockType::kCodes, first, count, payload_.data(), payload_.size()));
   return file->WriteBlock(BlockType::kLinks, first, count, links_.data(),
                           links_.size() * sizeof(Slot));
 }
@@ -145,7 +140,6 @@ void CheckpointWriter::CollectVectors(uint64_t first, uint64_t count) {
   flags_.assign(count, 0);
   labels_.clear();
   rows_.clear();
-  datatype_ = Datatype::kUint8;
   for (uint64_t i = 0; i < count; ++i) {
     const auto slot = static_cast<Slot>(first + i);
     const uint8_t state = core_.graph.State(slot);
@@ -157,25 +151,13 @@ void CheckpointWriter::CollectVectors(uint64_t first, uint64_t count) {
         static_cast<uint8_t>(kSlotOccupied | (live ? kSlotLive : 0) | (indexed ? kSlotIndexed : 0) |
                              (duplicate ? kSlotDuplicate : 0));
     labels_.push_back(core_.labels[slot]);
-    CollectRow(slot);
+    const uint64_t fingerprint = core_.vectors.fingerprint(slot);
+    Append(&rows_, &fingerprint, sizeof(fingerprint));
+    if (codes_ != nullptr) Append(&rows_, codes_->Row(slot), codes_->serialized_bytes());
     ++counts_.occupied;
     counts_.live += live;
     counts_.indexed += indexed;
   }
-}
-
-void CheckpointWriter::CollectRow(Slot slot) {
-  uint64_t fingerprint = 0;
-  if (core_.external != nullptr) {
-    fingerprint = core_.external->fingerprint(slot);
-  } else {
-    const std::span vector(core_.vectors.Vector(slot, &vector_, /*read_error=*/nullptr),
-                           core_.options.dimension);
-    fingerprint = Fingerprint(vector);
-    datatype_ = Wider(datatype_, NarrowestType(vector, core_.options.datatype));
-  }
-  Append(&rows_, &fingerprint, sizeof(fingerprint));
-  if (codes_ != nullptr) Append(&rows_, codes_->Row(slot), codes_->serialized_bytes());
 }
 
 void CheckpointWriter::CollectLinks(uint64_t first) {

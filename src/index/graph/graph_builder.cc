@@ -149,10 +149,11 @@ void GraphBuilder::OfferAsEntryPoint(const Scorer& scorer, Slot slot, LinkScratc
       {static_cast<float>(std::min<double>(scorer.Norm(slot), FLT_MAX)), slot});
 }
 
-void GraphBuilder::RebuildEntryPoints(const Scorer& scorer, LinkScratch* scratch) {
+void GraphBuilder::RebuildEntryPoints(const Scorer& scorer, uint64_t first, uint64_t end,
+                                      LinkScratch* scratch) {
   constexpr uint64_t kPrefetchDistance = 8;
   const uint64_t count = slot_count_.load(std::memory_order_acquire);
-  for (uint64_t i = 0; i < count; ++i) {
+  for (uint64_t i = first; i < end; ++i) {
     const Slot prefetch_slot =
         graph_.Parent(static_cast<Slot>(std::min(i + kPrefetchDistance, count - 1)));
     if (prefetch_slot < count) scorer.Prefetch(scorer.Row(prefetch_slot));
@@ -170,7 +171,7 @@ bool GraphBuilder::TryInsertNode(const Scorer& scorer, Slot slot, int level,
     const Scorer floats = scorer.WithFloats();
     floats.PrepareNode(slot, &scratch->node);
     // Low-bit codes need this more often, so a narrow beam limits the disk reads.
-    const bool is_narrow = scorer.uses_low_bit_codes() && scorer.space().vectors().is_on_disk();
+    const bool is_narrow = scorer.uses_low_bit_codes() && !scorer.space().vectors().is_in_memory();
     const size_t float_ef = is_narrow ? std::min<size_t>(ef, graph_.degree_max(0)) : ef;
     const bool inserted = TryInsertNode(floats, slot, level, entry, float_ef, scratch);
     if (!inserted) scorer.PrepareNode(slot, &scratch->node);  // InsertNode retries with `scorer`.

@@ -54,9 +54,10 @@ class GraphBuilder {
   // any such link.
   bool Repair(const Scorer& scorer, Slot slot, LinkScratch* scratch);
 
-  // Recomputes the extra entry points of a loaded graph, which must not be in use yet. These are
-  // the nodes farthest from their parents, from which searches can reach isolated clusters.
-  void RebuildEntryPoints(const Scorer& scorer, LinkScratch* scratch);
+  // Recomputes the extra entry points among slots [first, end) of a loaded graph, which must not be
+  // in use yet. These are the nodes farthest from their parents, from which searches can reach
+  // isolated clusters.
+  void RebuildEntryPoints(const Scorer& scorer, uint64_t first, uint64_t end, LinkScratch* scratch);
 
  private:
   void OfferAsEntryPoint(const Scorer& scorer, Slot slot, LinkScratch* scratch);

@@ -35,7 +35,7 @@ EpochManager::~EpochManager() {
   }
 }
 
-EpochManager::Guard EpochManager::Enter() const {
+EpochManager::Guard EpochManager::Enter(uint64_t flags) const {
   const size_t start = ThreadStartIndex();
   for (Block* block = &first_;;) {
     for (size_t i = 0; i < kEntriesPerBlock; ++i) {
@@ -43,7 +43,7 @@ EpochManager::Guard EpochManager::Enter() const {
       uint64_t expected = 0;
       if (entry.load(std::memory_order_relaxed) != 0) continue;
       // A stale epoch is safe; it only delays reclamation.
-      if (!entry.compare_exchange_strong(expected, epoch_.load())) continue;
+      if (!entry.compare_exchange_strong(expected, epoch_.load() | flags)) continue;
       Fence();
       return Guard(&entry);
     }
@@ -58,14 +58,14 @@ EpochManager::Guard EpochManager::Enter() const {
 
 uint64_t EpochManager::Advance() { return epoch_.fetch_add(1) + 1; }
 
-uint64_t EpochManager::ReclaimableEpoch() const {
+uint64_t EpochManager::OldestEpoch(uint64_t mask) const {
   // Load the epoch before the fence. The scan can miss a reader that enters after the fence, and
   // such a reader may see any object that is unlinked after the fence.
   uint64_t oldest = epoch_.load();
   Fence();
   for (const Block* block = &first_; block != nullptr; block = block->next.load()) {
     for (const Entry& entry : block->entries) {
-      const uint64_t reader_epoch = entry.epoch.load();
+      const uint64_t reader_epoch = entry.epoch.load() & mask;
       if (reader_epoch != 0) oldest = std::min(oldest, reader_epoch);
     }
   }
@@ -81,7 +81,7 @@ void EpochManager::Retire(std::shared_ptr<void> object) {
 void EpochManager::Collect() {
   std::vector<std::shared_ptr<void>> dropped;  // Destroyed after the lock is released.
   MutexLock lock(mutex_);
-  while (!retired_.empty() && CanReclaim(retired_.front().first)) {
+  while (!retired_.empty() && retired_.front().first <= OldestEpoch(~uint64_t{0})) {
     dropped.push_back(std::move(retired_.front().second));
     retired_.pop_front();
   }

@@ -48,12 +48,15 @@ class EpochManager {
   EpochManager(const EpochManager&) = delete;
   EpochManager& operator=(const EpochManager&) = delete;
 
-  Guard Enter() const;
+  Guard Enter() const { return Enter(0); }
+  // Returns a guard that delays CanReclaim, but not Collect. It is for long work that uses no
+  // object that is passed to Retire.
+  Guard EnterLong() const { return Enter(kLongGuard); }
   uint64_t Advance();
   bool CanReclaim(uint64_t epoch) const { return epoch <= ReclaimableEpoch(); }
   // Returns the epoch of the oldest guard, or the current epoch if there is none. This examines all
   // guards, so call it once for a batch of objects.
-  uint64_t ReclaimableEpoch() const;
+  uint64_t ReclaimableEpoch() const { return OldestEpoch(~kLongGuard); }
 
   // Releases `object` in a later Collect(), after all current guards have been released.
   void Retire(std::shared_ptr<void> object);
@@ -61,6 +64,7 @@ class EpochManager {
 
  private:
   static constexpr size_t kEntriesPerBlock = 64;
+  static constexpr uint64_t kLongGuard = uint64_t{1} << 63;  // A flag in Entry::epoch.
   struct alignas(64) Entry {
     std::atomic<uint64_t> epoch{0};  // Epoch of the guard holding this entry, or 0 if free.
   };
@@ -68,6 +72,10 @@ class EpochManager {
     std::array<Entry, kEntriesPerBlock> entries;
     std::atomic<Block*> next{nullptr};  // Allocated when all entries are in use.
   };
+
+  Guard Enter(uint64_t flags) const;
+  // Applies `mask` to each entry. An entry that keeps its flag appears newer than any epoch.
+  uint64_t OldestEpoch(uint64_t mask) const;
 
   std::atomic<uint64_t> epoch_{1};
   mutable Block first_;

@@ -62,6 +62,91 @@ class MultiIndex::SnapshotImpl final : public VectorIndex::Snapshot {
   const Chunks chunks;
 };
 
+// Computes the distances from a query to documents. Reads those that are not cached in batches.
+class MultiIndex::Scan {
+ public:
+  // The documents must outlive this object.
+  Scan(const MultiIndex* index, std::span<const float> query) : index_(*index), query_(query) {}
+
+  Status Add(Slot slot, const Document& document) {
+    constexpr size_t kBatchSizeMax = 32;
+    constexpr size_t kBatchValuesMax = 256 << 10;
+    std::shared_ptr<const Components> cached;
+    {
+      MutexLock lock(index_.mutex_);
+      cached = document.cached;
+    }
+    if (cached == nullptr) {
+      waiting_.emplace_back(slot, &document);
+      waiting_value_count_ += document.value_count;
+      const bool is_full =
+          waiting_.size() == kBatchSizeMax || waiting_value_count_ > kBatchValuesMax;
+      return is_full ? Flush() : OkStatus();
+    }
+    VECTRON_RETURN_IF_ERROR(Reserve(document.value_count));
+    const std::span vectors(buffer_.data(), document.value_count);
+    DecodeComponents(cached->type, cached->bytes.data(), vectors);
+    hits_.push_back({slot, index_.Distance(query_, vectors), document.label});
+    return OkStatus();
+  }
+
+  StatusOr<std::vector<Hit>> Finish() {
+    VECTRON_RETURN_IF_ERROR(Flush());
+    return std::move(hits_);
+  }
+
+ private:
+  Status Reserve(size_t value_count) {
+    if (value_count <= buffer_.size()) return OkStatus();
+    VECTRON_RETURN_IF_ERROR(memory_.Add((value_count - buffer_.size()) * sizeof(float)));
+    buffer_.resize(value_count);
+    return OkStatus();
+  }
+
+  Status Flush() {
+    if (waiting_.empty()) return OkStatus();
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(waiting_.size() * work::kRecord));
+    VECTRON_RETURN_IF_ERROR(Reserve(std::exchange(waiting_value_count_, 0)));
+    std::vector<VectorSource::Request> requests;
+    float* next = buffer_.data();
+    for (const auto& [slot, document] : waiting_) {
+      SearchTrace::AddVectorRead();
+      requests.push_back({document->label, document->fingerprint, {next, document->value_count}});
+      next += document->value_count;
+    }
+    VECTRON_RETURN_IF_ERROR(index_.options_.vector_source->Read(requests));
+    for (size_t i = 0; i < requests.size(); ++i) {
+      const auto [slot, document] = waiting_[i];
+      if (!requests[i].is_found) continue;
+      hits_.push_back({slot, index_.Distance(query_, requests[i].vector), document->label});
+      index_.MaybeCache(slot, *document, requests[i].vector);
+    }
+    waiting_.clear();
+    return OkStatus();
+  }
+
+  const MultiIndex& index_;
+  const std::span<const float> query_;
+  std::vector<std::pair<Slot, const Document*>> waiting_;
+  size_t waiting_value_count_ = 0;
+  std::vector<float> buffer_;
+  MemoryCharge memory_;  // Of buffer_.
+  std::vector<Hit> hits_;
+};
+
+MultiIndex::MultiIndex(const MultiIndexOptions& options)
+    : options_(options),
+      budget_(options.vector_source != nullptr && !options.on_disk ? options.cache_budget
+                                                                   : nullptr) {
+  if (budget_ != nullptr) budget_->Register(this);
+}
+
+MultiIndex::~MultiIndex() {
+  if (budget_ == nullptr) return;
+  budget_->Unregister(this);
+  Release(UINT64_MAX);
+}
+
 MultiIndex::Chunks MultiIndex::CopyChunks() const {
   MutexLock lock(mutex_);
   return chunks_;
@@ -81,9 +166,6 @@ void MultiIndex::SetDocument(Slot slot, DocumentPtr document) {
   auto new_chunk =
       exists ? std::make_shared<Chunk>(*current[chunk_index]) : std::make_shared<Chunk>();
   const DocumentPtr old_document = std::exchange((*new_chunk)[slot % kChunkSlots], document);
-  const auto bytes_of = [](const DocumentPtr& doc) {
-    return doc == nullptr ? 0 : sizeof(Document) + doc->components.size();
-  };
   // After the swap below, `chunk` holds the old chunk. It is declared before `lock` so that the old
   // chunk is destroyed after the mutex is released.
   std::shared_ptr<const Chunk> chunk = std::move(new_chunk);
@@ -91,8 +173,10 @@ void MultiIndex::SetDocument(Slot slot, DocumentPtr document) {
   if (chunk_index >= chunks_.size()) chunks_.resize(chunk_index + 1);
   if (!exists) stats_.memory_bytes += sizeof(Chunk);
   std::swap(chunks_[chunk_index], chunk);
-  stats_.memory_bytes += bytes_of(document);
-  stats_.memory_bytes -= bytes_of(old_document);
+  if (document != nullptr) Count(*document);
+  if (old_document != nullptr) Uncount(*old_document);
+  stats_.memory_bytes += document == nullptr ? 0 : sizeof(Document);
+  stats_.memory_bytes -= old_document == nullptr ? 0 : sizeof(Document);
   stats_.live_count += document == nullptr ? 0 : 1;
   stats_.live_count -= old_document == nullptr ? 0 : 1;
   stats_.value_count += document == nullptr ? 0 : document->value_count;
@@ -122,25 +206,67 @@ StatusOr<Slot> MultiIndex::Put(std::span<const float> vectors, uint64_t label) {
   VECTRON_ASSIGN_OR_RETURN(const Slot slot, AllocateSlot());
   auto document = std::make_shared<Document>(
       Document{label, Fingerprint(vectors), static_cast<uint32_t>(vectors.size())});
-  if (options_.vector_source == nullptr) Encode(vectors, document.get());
+  document->cached = TryEncode(vectors);
   SetDocument(slot, std::move(document));
   return slot;
 }
 
-void MultiIndex::Encode(std::span<const float> vectors, Document* document) const {
-  document->type = NarrowestType(vectors, options_.datatype);
-  document->components.resize(vectors.size() * ComponentBytes(document->type));
-  EncodeComponents(document->type, vectors, document->components.data());
+std::shared_ptr<const MultiIndex::Components> MultiIndex::TryEncode(
+    std::span<const float> vectors) const {
+  if (options_.on_disk || (budget_ != nullptr && !budget_->HasRoom(*this))) return nullptr;
+  const Datatype type = NarrowestType(vectors, options_.datatype);
+  Components components{type, std::vector<std::byte>(vectors.size() * ComponentBytes(type))};
+  EncodeComponents(type, vectors, components.bytes.data());
+  return std::make_shared<const Components>(std::move(components));
 }
 
-StatusOr<bool> MultiIndex::Read(const Document& document, std::span<float> vectors) const {
-  if (options_.vector_source == nullptr) {
-    DecodeComponents(document.type, document.components.data(), vectors);
-    return true;
+void MultiIndex::MaybeCache(Slot slot, const Document& document,
+                            std::span<const float> vectors) const {
+  std::shared_ptr<const Components> components = TryEncode(vectors);
+  MutexLock lock(mutex_);
+  if (document.cached != nullptr) return;
+  if ((*chunks_[slot / kChunkSlots])[slot % kChunkSlots].get() != &document) return;
+  document.cached = std::move(components);
+  Count(document);
+}
+
+void MultiIndex::Count(const Document& document) const {
+  if (document.cached == nullptr) return;
+  ++cached_count_;
+  stats_.cached_bytes += document.cached->bytes.size();
+  if (budget_ != nullptr) budget_->OnCached(document.cached->bytes.size());
+}
+
+uint64_t MultiIndex::Uncount(const Document& document) {
+  if (document.cached == nullptr) return 0;
+  const uint64_t bytes = document.cached->bytes.size();
+  --cached_count_;
+  stats_.cached_bytes -= bytes;
+  if (budget_ != nullptr) budget_->OnDropped(bytes);
+  return bytes;
+}
+
+uint64_t MultiIndex::Release(uint64_t bytes) {
+  if (options_.vector_source == nullptr) return 0;
+  uint64_t evicted = 0;
+  for (size_t i = CopyChunks().size(); i-- > 0 && evicted < bytes;) {
+    MutexLock lock(mutex_);
+    if (cached_count_ == 0) break;
+    for (size_t j = 0; j < kChunkSlots && chunks_[i] != nullptr && evicted < bytes; ++j) {
+      const DocumentPtr& document = (*chunks_[i])[j];
+      if (document == nullptr) continue;
+      evicted += Uncount(*document);
+      document->cached.reset();
+    }
   }
-  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord));
-  SearchTrace::AddVectorRead();
-  return options_.vector_source->Read(document.label, document.fingerprint, vectors);
+  constexpr uint64_t kTrimBytesMin = 1 << 20;
+  if (evicted >= kTrimBytesMin) ReleaseFreeHeap();
+  return evicted;
+}
+
+bool MultiIndex::HasVectorsInMemory() const {
+  MutexLock lock(mutex_);
+  return cached_count_ == stats_.live_count;
 }
 
 uint64_t MultiIndex::FingerprintOf(Slot slot) const {
@@ -158,8 +284,12 @@ uint64_t MultiIndex::Label(Slot slot) const {
 void MultiIndex::Relabel(Slot slot, uint64_t label) {
   const DocumentPtr document = At(slot);
   VECTRON_CHECK(document != nullptr);
-  auto relabeled = std::make_shared<Document>(*document);
-  relabeled->label = label;
+  auto relabeled =
+      std::make_shared<Document>(Document{label, document->fingerprint, document->value_count});
+  {
+    MutexLock lock(mutex_);
+    relabeled->cached = document->cached;
+  }
   SetDocument(slot, std::move(relabeled));
 }
 
@@ -224,24 +354,16 @@ StatusOr<std::vector<Hit>> MultiIndex::Search(std::span<const float> query,
             roaring_bitmap_contains(options.filter_slots, slot)) &&
            (!options.filter || options.filter(slot));
   };
-  std::vector<Hit> hits;
-  std::vector<float> buffer;
-  MemoryCharge buffer_memory;
-  VECTRON_RETURN_IF_ERROR(ForEach(CopyChunks(), [&](Slot slot, const Document& document) -> Status {
+  if (budget_ != nullptr) budget_->RecordUse(*this, !HasVectorsInMemory());
+  const Chunks chunks = CopyChunks();
+  Scan scan(this, query);
+  VECTRON_RETURN_IF_ERROR(ForEach(chunks, [&](Slot slot, const Document& document) -> Status {
     if (document.label > options.label_max || !passes(slot)) return OkStatus();
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup));
-    if (document.value_count > buffer.size()) {
-      VECTRON_RETURN_IF_ERROR(
-          buffer_memory.Add((document.value_count - buffer.size()) * sizeof(float)));
-      buffer.resize(document.value_count);
-    }
-    const std::span vectors(buffer.data(), document.value_count);
-    VECTRON_ASSIGN_OR_RETURN(const bool found, Read(document, vectors));
-    if (!found) return OkStatus();
-    const Hit hit{slot, Distance(query, vectors), document.label};
-    if (order.IsAfterCursor(hit)) hits.push_back(hit);
-    return OkStatus();
+    return scan.Add(slot, document);
   }));
+  VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits, scan.Finish());
+  std::erase_if(hits, [&](const Hit& hit) { return !order.IsAfterCursor(hit); });
   const size_t count = std::min<size_t>(options.k, hits.size());
   if (!InterruptibleSort(&hits, order, count)) return CheckBudget();
   hits.resize(count);
@@ -283,31 +405,10 @@ StatusOr<std::unique_ptr<MultiIndex>> MultiIndex::Load(const MultiIndexOptions& 
         ++index->slot_count_;
         auto document =
             std::make_shared<Document>(Document{entry.label, entry.fingerprint, entry.value_count});
-        if (options.vector_source == nullptr) {
-          index->loading_.resize(index->slot_count_);
-          index->loading_.back() = document;
-        }
         index->SetDocument(slot, std::move(document));
         return OkStatus();
       }));
   return index;
-}
-
-void MultiIndex::RestoreVector(Slot slot, std::span<const float> vectors) {
-  VECTRON_CHECK(slot < loading_.size() && loading_[slot] != nullptr);
-  if (Holds(slot, vectors)) Encode(vectors, loading_[slot].get());
-}
-
-std::vector<Slot> MultiIndex::FinishLoad() {
-  std::vector<Slot> missing;
-  const auto documents = std::exchange(loading_, {});
-  MutexLock lock(mutex_);
-  for (size_t slot = 0; slot < documents.size(); ++slot) {
-    if (documents[slot] == nullptr) continue;
-    stats_.memory_bytes += documents[slot]->components.size();
-    if (documents[slot]->components.empty()) missing.push_back(static_cast<Slot>(slot));
-  }
-  return missing;
 }
 
 IndexStats MultiIndex::Stats() const {

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/cache_budget.h"
 #include "base/error.h"
 #include "base/mutex.h"
 #include "base/runtime.h"
@@ -23,9 +24,10 @@ struct MultiIndexOptions {
   Metric metric = Metric::kCosine;
   uint64_t slots_max = kSlotsMax;          // Put fails beyond this many slots.
   Datatype datatype = Datatype::kFloat32;  // See IndexOptions::datatype.
-  // If not null, the vectors are not kept in memory, and a search reads each document that it
-  // scores from this source.
+  // See IndexOptions. A search caches the documents that it reads, while there is room.
   std::shared_ptr<const VectorSource> vector_source = nullptr;
+  CacheBudget* cache_budget = nullptr;
+  bool on_disk = false;
 };
 
 // An index of multi-vector documents for late interaction. A document's score is the sum, over the
@@ -40,20 +42,17 @@ struct MultiIndexOptions {
 // Thread safety: Put and Delete must be called by one thread at a time: the apply thread, which
 // applies Raft log entries. Methods not marked "Apply thread only" may run concurrently with them
 // on any number of threads. Readers hold the lock only while they copy the list of chunk pointers
-// (one per 1,024 documents).
-class MultiIndex {
+// (one per 1,024 documents), or the pointer to a cached document.
+class MultiIndex final : public CacheBudget::Cache {
  public:
-  explicit MultiIndex(const MultiIndexOptions& options) : options_(options) {}
+  explicit MultiIndex(const MultiIndexOptions& options);
+  ~MultiIndex();
 
   // Loads a file written by WriteCheckpoint. Returns CORRUPTION if it is truncated or modified,
   // INCOMPATIBLE_FORMAT if it has another version or dimension, and INTERNAL if it cannot be read.
-  // The file holds no vectors, so continue as after VectorIndex::Load.
+  // The file holds no vectors, and the cache starts out empty.
   static StatusOr<std::unique_ptr<MultiIndex>> Load(const MultiIndexOptions& options,
                                                     const std::string& path);
-
-  // See VectorIndex.
-  void RestoreVector(Slot slot, std::span<const float> vectors);
-  [[nodiscard]] std::vector<Slot> FinishLoad();
 
   const MultiIndexOptions& options() const { return options_; }
 
@@ -83,28 +82,42 @@ class MultiIndex {
   Status WriteCheckpoint(const VectorIndex::Snapshot& snapshot, const std::string& path,
                          uint64_t bytes_per_second_max) const;
 
+  // See VectorIndex::ReleaseCache and VectorIndex::HasVectorsInMemory.
+  uint64_t Release(uint64_t bytes) override;
+  bool HasVectorsInMemory() const;
+
   IndexStats Stats() const;
   // Calls `visit` for each live document, in slot order.
   void ForEachLive(const std::function<void(Slot slot, uint64_t label)>& visit) const;
 
  private:
+  struct Components {
+    Datatype type;
+    std::vector<std::byte> bytes;
+  };
   struct Document {
     uint64_t label = 0;
     uint64_t fingerprint = 0;
     uint32_t value_count = 0;
-    Datatype type = Datatype::kFloat32;
-    std::vector<std::byte> components = {};  // Of `type`. Empty with a VectorSource.
+    // Guarded by mutex_. A deleted document keeps them for its last readers, but does not count.
+    mutable std::shared_ptr<const Components> cached = nullptr;
   };
   using DocumentPtr = std::shared_ptr<const Document>;
   // Chunks are copy-on-write: they are immutable once stored in chunks_.
   static constexpr size_t kChunkSlots = 1'024;
   using Chunk = std::array<DocumentPtr, kChunkSlots>;
   using Chunks = std::vector<std::shared_ptr<const Chunk>>;
+  class Scan;
   class SnapshotImpl;
 
-  void Encode(std::span<const float> vectors, Document* document) const;
-  // `vectors` must have document.value_count elements. See VectorSource::Read for the result.
-  StatusOr<bool> Read(const Document& document, std::span<float> vectors) const;
+  // Caches the vectors of `document` if it is still in `slot` and there is room.
+  void MaybeCache(Slot slot, const Document& document, std::span<const float> vectors) const;
+  // Returns null unless the vectors may be cached now.
+  std::shared_ptr<const Components> TryEncode(std::span<const float> vectors) const;
+  // These add the cached vectors of `document`, if any, to the counts, or subtract them and return
+  // their bytes.
+  void Count(const Document& document) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  uint64_t Uncount(const Document& document) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   Chunks CopyChunks() const;
   DocumentPtr At(Slot slot) const;
   void SetDocument(Slot slot, DocumentPtr document);
@@ -114,16 +127,16 @@ class MultiIndex {
   static Status ForEach(const Chunks& chunks, Visit&& visit);
 
   const MultiIndexOptions options_;
+  CacheBudget* const budget_;  // Null if the cache is unlimited.
 
   mutable Mutex mutex_;
   Chunks chunks_ ABSL_GUARDED_BY(mutex_);
-  IndexStats stats_ ABSL_GUARDED_BY(mutex_);
+  mutable IndexStats stats_ ABSL_GUARDED_BY(mutex_);
+  mutable uint64_t cached_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Of live documents.
   // Slots of deleted documents. A slot is reusable once no reader references its document. Apply
   // thread only.
   std::deque<std::pair<Slot, std::weak_ptr<const Document>>> deleted_slots_;
   uint64_t slot_count_ = 0;
-  // By slot, between Load and FinishLoad: the documents that RestoreVector completes.
-  std::vector<std::shared_ptr<Document>> loading_;
 };
 
 }  // namespace vectron::index

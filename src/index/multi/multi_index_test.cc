@@ -10,6 +10,7 @@
 
 #include "base/runtime.h"
 #include "base/thread.h"
+#include "index/testing/fake_vector_source.h"
 
 // A MultiIndex stores documents that each consist of one or more vectors, as in ColBERT. These
 // tests use dimension 2, so {1, 0, 0, 1} is a document or query with two vectors.
@@ -83,17 +84,15 @@ TEST(MultiIndexTest, CheckpointMatchesSnapshotAndDetectsCorruption) {
   const auto snapshot = index.TakeSnapshot();
   ASSERT_TRUE(index.Put(second, 3).ok());
   ASSERT_TRUE(index.WriteCheckpoint(*snapshot, path, 0).ok());
-  const auto loaded = MultiIndex::Load(Options(Metric::kDot), path);
+  const auto source = std::make_shared<testing::FakeVectorSource>();
+  source->Add(first);
+  MultiIndexOptions options = Options(Metric::kDot);
+  options.vector_source = source;
+  const auto loaded = MultiIndex::Load(options, path);
   ASSERT_TRUE(loaded.ok()) << loaded.status();
   std::set<uint64_t> labels;
-  (*loaded)->ForEachLive([&](Slot slot, uint64_t label) {
-    labels.insert(label);
-    (*loaded)->RestoreVector(slot, second);  // Ignored, because it is not the document.
-    (*loaded)->RestoreVector(slot, first);
-  });
-  EXPECT_TRUE((*loaded)->FinishLoad().empty());
+  (*loaded)->ForEachLive([&](Slot, uint64_t label) { labels.insert(label); });
   EXPECT_EQ((*loaded)->Search(second, {})->front().distance, index.Distance(second, first));
-  EXPECT_EQ((*MultiIndex::Load(Options(Metric::kDot), path))->FinishLoad().size(), 1u);
   EXPECT_EQ(labels, std::set<uint64_t>{2});
   EXPECT_EQ(*(*loaded)->Put(second, 4), removed_slot);
 
@@ -112,6 +111,39 @@ TEST(MultiIndexTest, CheckpointMatchesSnapshotAndDetectsCorruption) {
   }
   std::filesystem::resize_file(path, size - 1);
   EXPECT_EQ(ReasonOf(MultiIndex::Load(Options(Metric::kDot), path).status()), Reason::kCorruption);
+}
+
+TEST(MultiIndexTest, SearchReadsEvictedDocumentsInBatchesAndCachesThemIfThereIsRoom) {
+  uint64_t used_bytes = 0;
+  CacheBudget budget(1 << 30, [&] { return used_bytes; });
+  const auto source = std::make_shared<testing::FakeVectorSource>();
+  MultiIndexOptions options = Options(Metric::kL2);
+  options.vector_source = source;
+  options.cache_budget = &budget;
+  MultiIndex index(options);
+  for (uint64_t i = 0; i < 100; ++i) {
+    const std::vector<float> document = {0.5f, static_cast<float>(i), 1, 2};
+    source->Add(document);
+    ASSERT_TRUE(index.Put(document, i).ok());
+  }
+  const std::vector<float> query = {0.5f, 40};
+  const std::vector<Hit> expected = index.Search(query, {}).value();
+  EXPECT_EQ(budget.cached_bytes(), 1600u);
+  EXPECT_EQ(source->read_count, 0u);
+
+  used_bytes = 1 << 30;
+  budget.Tick();
+  EXPECT_EQ(index.Search(query, {}).value(), expected);
+  EXPECT_EQ(source->batch_count, 4u);
+  EXPECT_FALSE(index.HasVectorsInMemory());
+  EXPECT_EQ(index.Stats().cached_bytes, 0u);
+
+  used_bytes = 0;
+  budget.Tick();
+  EXPECT_EQ(index.Search(query, {}).value(), expected);
+  EXPECT_TRUE(index.HasVectorsInMemory());
+  index.Delete(0);
+  EXPECT_EQ(budget.cached_bytes(), 1584u);
 }
 
 // The test replaces a document by adding the new version and then deleting the old one, so a

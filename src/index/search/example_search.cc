@@ -272,9 +272,8 @@ class ExampleSearch {
   const ScoredOrder order_{options_};
   // If exact scores take disk reads, candidates are found and ranked with low-bit codes first. A
   // cursor needs exact scores.
-  bool uses_estimates_ = index_.options().vector_source != nullptr &&
-                         IsLowBit(index_.options().quantization) && !options_.exact &&
-                         !options_.ignore_codes && !options_.after.has_value();
+  bool uses_estimates_ = !index_.HasVectorsInMemory() && IsLowBit(index_.options().quantization) &&
+                         !options_.exact && !options_.ignore_codes && !options_.after.has_value();
   std::vector<ScoredCandidate> scored_;
   absl::flat_hash_set<Slot> seen_;
   MemoryCharge memory_;  // Counts the memory of scored_ and seen_ against the memory limit.

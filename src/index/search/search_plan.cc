@@ -194,8 +194,8 @@ SearchPlan PlanSearch(const IndexOptions& index, const SearchOptions& search,
     PlanFilter(index, search, facts, *facts.matches, &plan);
   }
   plan.limits_scan_reads = is_auto && !search.exact && search.rescore &&
-                           facts.precision == Precision::kLowBit &&
-                           index.vector_source != nullptr && plan.ef <= kEfficientEfMax;
+                           facts.precision == Precision::kLowBit && facts.reads_source &&
+                           plan.ef <= kEfficientEfMax;
   return plan;
 }
 

@@ -26,6 +26,7 @@ struct SearchFacts {
   std::optional<uint64_t> matches;  // Estimated matches of the filter, if there is one.
   bool has_bitmap_filter = false;   // Whether matches can be listed without testing every vector.
   int widenings = 0;                // Earlier attempts on low-bit codes whose beam was too narrow.
+  bool reads_source = false;        // Whether rescoring may have to read from disk.
 };
 
 // How to execute a search. A filtered graph search tries up to three strategies, in this order:

@@ -14,6 +14,7 @@
 #include "base/runtime.h"
 #include "index/hnsw_index.h"
 #include "index/search_trace.h"
+#include "index/testing/fake_vector_source.h"
 
 namespace vectron::index::testing {
 namespace {
@@ -116,23 +117,34 @@ void ConsolidateAll(VectorIndex& index, int steps_max) {
   }
 }
 
+void FillAll(VectorIndex& index) {
+  while (index.FillCache()) {
+  }
+}
+
 StatusOr<std::unique_ptr<VectorIndex>> LoadWithVectors(
     IndexOptions options, const std::string& path,
     const std::function<std::vector<float>(Slot, uint64_t)>& vector_of) {
   options.full_scan_threshold_components = 0;  // As in MakeIndex.
   options.runtime = &SystemRuntime();
+  const auto source = std::make_shared<FakeVectorSource>();
+  if (options.vector_source == nullptr) options.vector_source = source;
   VECTRON_ASSIGN_OR_RETURN(auto index, VectorIndex::Load(options, path));
-  if (options.vector_source == nullptr) {
-    index->ForEachLive(
-        [&](Slot slot, uint64_t label) { index->RestoreVector(slot, vector_of(slot, label)); });
-  }
+  index->ForEachLive([&](Slot slot, uint64_t label) {
+    const std::vector<float> vector = vector_of(slot, label);
+    source->Add(vector);
+    if (index->NeedsVectors()) index->RestoreVector(slot, vector);
+  });
   if (!index->FinishLoad().empty()) return Internal("a vector was not restored");
+  FillAll(*index);
   return index;
 }
 
 StatusOr<std::unique_ptr<VectorIndex>> LoadCopyOf(const VectorIndex& original,
                                                   const std::string& path) {
-  return LoadWithVectors(original.options(), path,
+  IndexOptions options = original.options();
+  options.vector_source = nullptr;
+  return LoadWithVectors(options, path,
                          [&](Slot slot, uint64_t) { return original.GetVector(slot).value(); });
 }
 

@@ -44,7 +44,11 @@ void IndexAll(VectorIndex& index);
 // most `steps_max` times.
 void ConsolidateAll(VectorIndex& index, int steps_max = 100'000);
 
-// Loads a checkpoint, and restores the vector of each live slot with vector_of(slot, label).
+// Calls FillCache until there is no work left.
+void FillAll(VectorIndex& index);
+
+// Loads a checkpoint whose live slots have the vectors vector_of(slot, label), and fills the cache.
+// Unless `options` has a source, the index gets one that lacks the vectors that are put later.
 StatusOr<std::unique_ptr<VectorIndex>> LoadWithVectors(
     IndexOptions options, const std::string& path,
     const std::function<std::vector<float>(Slot, uint64_t)>& vector_of);
