@@ -59,12 +59,15 @@ double CpuSeconds() {
 
 }  // namespace
 
-Housekeeper::Housekeeper(Runtime* runtime, const MemoryLimit* memory, MetricsRegistry* metrics)
+Housekeeper::Housekeeper(Runtime* runtime, CacheBudget* cache_budget, MetricsRegistry* metrics)
     : start_(runtime->Now()),
       clock_(runtime),
-      memory_(*memory),
+      cache_budget_(*cache_budget),
+      memory_(cache_budget->memory_limit()),
       used_bytes_(
           AddGauge(metrics, "vectron_memory_used_bytes", "Memory that counts against the limit")),
+      cached_bytes_(AddGauge(metrics, "vectron_memory_cached_bytes",
+                             "Memory for cached vectors, which is given back when needed")),
       pressure_(AddGauge(metrics, "vectron_memory_pressure",
                          "0: normal; 1: writes that add data are rejected; 2: critical")),
       resident_bytes_(AddGauge(metrics, "vectron_process_resident_memory_bytes",
@@ -77,6 +80,8 @@ Housekeeper::Housekeeper(Runtime* runtime, const MemoryLimit* memory, MetricsReg
       open_files_(AddGauge(metrics, "vectron_process_open_files", "Open file descriptors")),
       uptime_seconds_(
           AddGauge(metrics, "vectron_process_uptime_seconds", "Time since the process started")),
+      cache_task_(runtime, {.name = "cache-budget", .period = CacheBudget::kTickPeriod},
+                  [this] { cache_budget_.Tick(); }),
       task_(runtime,
             {.name = "housekeeper",
              .period = kInterval,
@@ -84,10 +89,10 @@ Housekeeper::Housekeeper(Runtime* runtime, const MemoryLimit* memory, MetricsReg
              .priority = ThreadPriority::kBackground},
             [this] { Run(); }) {
   AddGauge(metrics, "vectron_memory_limit_bytes", "The memory limit of the process")
-      .Set(static_cast<double>(memory->limit_bytes()));
+      .Set(static_cast<double>(memory_.limit_bytes()));
   AddGauge(metrics, "vectron_memory_full_bytes",
            "Memory usage at which writes that add data are rejected")
-      .Set(static_cast<double>(memory->high_watermark_bytes()));
+      .Set(static_cast<double>(memory_.high_watermark_bytes()));
 }
 
 void Housekeeper::Run() {
@@ -107,6 +112,7 @@ void Housekeeper::CheckMemoryPressure() {
                      memory_.limit_bytes() >> 20, is_full ? "rejected" : "accepted again");
   }
   used_bytes_.Set(static_cast<double>(used));
+  cached_bytes_.Set(static_cast<double>(cache_budget_.cached_bytes()));
   pressure_.Set(static_cast<int>(pressure));
 }
 

@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "base/memory_limit.h"
+#include "base/cache_budget.h"
 #include "base/metrics.h"
 #include "base/periodic_task.h"
 #include "base/runtime.h"
@@ -12,11 +12,12 @@ namespace vectron::server {
 
 // Runs process-wide maintenance on its own thread: updates the vectron_process_* metrics (memory,
 // CPU time, open files) and returns free heap memory to the operating system. A bulk load leaves
-// hundreds of megabytes of free heap, which would otherwise stay resident indefinitely.
+// hundreds of megabytes of free heap, which would otherwise stay resident indefinitely. A second
+// thread, of normal priority, keeps the caches within their budget.
 class Housekeeper {
  public:
   // The arguments are not owned and must outlive this object.
-  Housekeeper(Runtime* runtime, const MemoryLimit* memory, MetricsRegistry* metrics);
+  Housekeeper(Runtime* runtime, CacheBudget* cache_budget, MetricsRegistry* metrics);
 
  private:
   void Run();
@@ -26,8 +27,10 @@ class Housekeeper {
 
   const TimePoint start_;
   const Clock* const clock_;
+  CacheBudget& cache_budget_;
   const MemoryLimit& memory_;
   prometheus::Gauge& used_bytes_;
+  prometheus::Gauge& cached_bytes_;
   prometheus::Gauge& pressure_;
   prometheus::Gauge& resident_bytes_;
   prometheus::Counter& cpu_seconds_;
@@ -38,6 +41,7 @@ class Housekeeper {
   size_t baseline_free_bytes_ = 0;
   double baseline_resident_bytes_ = 0;
   uint64_t run_count_ = 0;
+  PeriodicTask cache_task_;
   PeriodicTask task_;  // declared last because it uses the other members
 };
 

@@ -170,13 +170,13 @@ bool IsStatelessGateway(const ServeConfig& config) {
 
 Node::Node(Runtime* runtime, const ServeConfig& config, const DataDir* dir)
     : runtime_(runtime),
-      memory_(MemoryLimitOf(config)),
+      cache_budget_(MemoryLimitOf(config)),
       config_(FitLimitsToMemory(config, memory_)),
       dir_(dir),
       is_stateless_(IsStatelessGateway(config)),
       file_budget_(FileBudget::Of(OpenFilesMax(), config.limits.connections_max)),
       metrics_(std::make_unique<MetricsRegistry>()),
-      housekeeper_(std::make_unique<Housekeeper>(runtime_, &memory_, metrics_.get())),
+      housekeeper_(std::make_unique<Housekeeper>(runtime_, &cache_budget_, metrics_.get())),
       ready_gauge_(prometheus::BuildGauge()
                        .Name("vectron_ready")
                        .Help("1 while /readyz reports ready")
@@ -427,6 +427,7 @@ Status Node::Open() {
            .on_generation_acknowledged =
                [this](const auto& acknowledged) { generation_->OnAcknowledged(acknowledged); },
            .memory = &memory_,
+           .cache_budget = &cache_budget_,
            .find_peer = [this](NodeId node) { return network_->workers()->Find(node); },
            .saved_time_revision = [this] { return time_file_->saved_revision(); }}));
   if (network_->server() != nullptr) network_->server()->worker().Attach(worker_.get());

@@ -8,8 +8,8 @@
 
 #include "auth/access_control.h"
 #include "base/budget.h"
+#include "base/cache_budget.h"
 #include "base/error.h"
-#include "base/memory_limit.h"
 #include "base/metrics.h"
 #include "base/mutex.h"
 #include "base/runtime.h"
@@ -186,7 +186,8 @@ class Node {
   StatusOr<std::string> Readiness() const;
 
   Runtime* const runtime_;
-  MemoryLimit memory_;
+  CacheBudget cache_budget_;
+  MemoryLimit& memory_ = cache_budget_.memory_limit();
   const ServeConfig config_;  // its request limits are adjusted to fit within memory_
   const DataDir* const dir_;
   const bool is_stateless_;

@@ -442,6 +442,14 @@ void Shard::Declare(const DeclaredIndexes& declared) {
 
 bool Shard::IsWarm() const { return HasAllDeclaredIndexes(*state()); }
 
+bool Shard::HasVectorsInMemory() const {
+  bool has_all = true;
+  ForEachServingDenseIndex(*state()->view(), [&](const DenseIndex& index) {
+    has_all = has_all && index.vectors().HasVectorsInMemory();
+  });
+  return has_all;
+}
+
 uint64_t Shard::UnindexedVectorCount() const {
   uint64_t count = 0;
   ForEachServingDenseIndex(*state()->view(), [&](const DenseIndex& index) {

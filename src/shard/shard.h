@@ -143,6 +143,8 @@ class Shard : public consensus::StateMachine {
   void Declare(const DeclaredIndexes& declared);
   // Returns true if a read need not wait for a vector field's index or a declared one.
   bool IsWarm() const;
+  // Returns false if a search may have to read vectors from the store.
+  bool HasVectorsInMemory() const;
   // Returns the number of unindexed vectors of the vector field that has the most.
   uint64_t UnindexedVectorCount() const;
   // A search scans the vectors that are not in the graph yet. Returns the estimated time of that

@@ -15,6 +15,7 @@ class ShardMemoryTest : public ShardFixture {
 
   ShardMemoryTest() {
     options_.descriptor.vectors[0].dimension = 1024;
+    options_.descriptor.vectors[0].quantization = Quantization::kNone;  // Requires the vectors.
     options_.descriptor.vectors[0].index.set_m(4);
     options_.descriptor.vectors[0].index.set_ef_construct(8);
     ShardEnvironment environment = Environment();

@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/cache_budget.h"
 #include "base/ids.h"
 #include "base/memory_limit.h"
 #include "base/runtime.h"
@@ -87,6 +88,7 @@ struct ShardEnvironment {
   ThreadPool* foreground = nullptr;
   MemoryLimit* memory = nullptr;               // Null means unlimited.
   std::shared_ptr<PageCache> pages = nullptr;  // Required.
+  CacheBudget* cache_budget = nullptr;         // For vectors. Null means unlimited.
 };
 
 }  // namespace vectron::shard

@@ -636,9 +636,13 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   bool is_small = IsSmall(request, *hosted->collection);
   const std::optional<LogIndex> read_index = TryGetReadIndex(*hosted, request);
   // A search may have to wait for an index, and a count also collects the shard's statistics.
+  // Vectors are the bulk of the store, so reading them is likely to wait for the disk.
   const auto may_block = [&] {
+    if constexpr (requires { request.select; }) {
+      if (request.select.vectors) return true;
+    }
     return std::is_same_v<Request, cluster::SearchRequest>
-               ? !hosted->shard->IsWarm()
+               ? !hosted->shard->IsWarm() || !hosted->shard->HasVectorsInMemory()
                : std::is_same_v<Request, cluster::CountRequest>;
   };
   // A network thread serves connections in turn. Only the executor is fair to collections and

@@ -206,7 +206,8 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
           environment.host,
           &timers_,
           &table_,
-          {environment.runtime, resources_, &background_, &foreground_, environment.memory, pages_},
+          {environment.runtime, resources_, &background_, &foreground_, environment.memory, pages_,
+           environment.cache_budget},
           [this] { return admission_->CheckDiskSpace(DiskSpaceUse::kAddData); }});
   link_ = std::make_shared<ClusterLink>(
       ClusterLink::Options{IdentityOf(options), options.heartbeat_interval, options.poll_interval},

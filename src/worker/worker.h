@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/budget.h"
+#include "base/cache_budget.h"
 #include "base/error.h"
 #include "base/ids.h"
 #include "base/metrics.h"
@@ -110,7 +111,8 @@ struct WorkerEnvironment {
   // functions may be null and must not block.
   std::function<cluster::StoreGeneration()> generation;
   std::function<void(const cluster::StoreGeneration&)> on_generation_acknowledged;
-  MemoryLimit* memory = nullptr;  // Null means unlimited.
+  MemoryLimit* memory = nullptr;        // Null means unlimited.
+  CacheBudget* cache_budget = nullptr;  // Null means unlimited.
   // Returns the worker of another node, or null. Null if there are no other nodes.
   std::function<cluster::WorkerApi*(NodeId)> find_peer = nullptr;
   // Returns the revision of the Worker::Time that is on disk. May be null, and must not block.

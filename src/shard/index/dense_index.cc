@@ -39,10 +39,11 @@ DenseIndex::DenseIndex(std::shared_ptr<IndexContext> context, const SavedIndex& 
 
 Status DenseIndex::Load(const std::shared_ptr<const Store>& store, const LiveNumbers& live) {
   if (is_loaded_) return OkStatus();
-  VectorFieldIndex::Resources resources{context_->environment.runtime,
-                                        context_->environment.memory};
-  if (config_.on_disk)
-    resources.vector_source = std::make_shared<StoredVectors>(store, definition().field_number());
+  const ShardEnvironment& environment = context_->environment;
+  const VectorFieldIndex::Resources resources{
+      environment.runtime, environment.memory,
+      std::make_shared<StoredVectors>(store, definition().field_number()),
+      environment.cache_budget};
   if (const SavedIndex checkpoint = saved(); !checkpoint.files.empty()) {
     const std::string& path = checkpoint.files.front()->path();
     if (const Status loaded = LoadCheckpoint(*store, live, path, resources); !loaded.ok()) {
@@ -82,7 +83,8 @@ Status DenseIndex::LoadCheckpoint(const Store& store, const LiveNumbers& live,
 }
 
 Status DenseIndex::RestoreVectors(const Store& store) {
-  if (!config_.on_disk) {
+  const bool needs_vectors = vectors_->NeedsVectors();
+  if (needs_vectors && vectors_->Stats().live_count > 0) {
     std::vector<std::pair<uint64_t, Slot>> slots;
     vectors_->ForEachLive(
         [&](Slot slot, uint64_t) { slots.emplace_back(vectors_->FingerprintOf(slot), slot); });
@@ -100,7 +102,7 @@ Status DenseIndex::RestoreVectors(const Store& store) {
   // consists mostly of them would give later insertions poor neighbors.
   constexpr uint64_t kHarmlessDeletedCount = 1024;
   const index::IndexStats stats = vectors_->Stats();
-  if (config_.on_disk || stats.deleted_count <= std::max(stats.live_count, kHarmlessDeletedCount))
+  if (!needs_vectors || stats.deleted_count <= std::max(stats.live_count, kHarmlessDeletedCount))
     return OkStatus();
   return MakeError(Reason::kUnavailable, "most of its vectors have been replaced or deleted");
 }
@@ -251,11 +253,12 @@ uint64_t DenseIndex::memory_bytes() const {
 }
 
 uint64_t DenseIndex::EstimateMemoryBytes(uint64_t count) const {
-  // Per vector: its components, its code, the links of layer 0, and 32 bytes for the rest.
-  return count *
-         ((config_.on_disk ? 0 : config_.dimension * index::ComponentBytes(config_.datatype)) +
-          index::CodeBytes(config_.quantization, config_.metric, config_.dimension) +
-          2 * config_.index.m() * sizeof(Slot) + 32);
+  // Per vector: its code or else its components, the links of layer 0, and 40 bytes for the rest.
+  const uint64_t code_bytes =
+      index::CodeBytes(config_.quantization, config_.metric, config_.dimension);
+  const uint64_t component_bytes = config_.on_disk ? 1 : index::ComponentBytes(config_.datatype);
+  return count * ((code_bytes > 0 ? code_bytes : config_.dimension * component_bytes) +
+                  2 * config_.index.m() * sizeof(Slot) + 40);
 }
 
 }  // namespace vectron::shard

@@ -38,7 +38,7 @@ class DenseIndex final : public Index {
   uint64_t disk_bytes() const override { return file_bytes_; }
 
   const VectorConfig& config() const { return config_; }  // See IndexDefinition::field.
-  // Returns the memory that an index of `count` vectors will take.
+  // Returns the memory that an index of `count` vectors will require.
   uint64_t EstimateMemoryBytes(uint64_t count) const;
   // Whether the disk has space for the next checkpoint only if the last one is deleted first.
   bool NeedsSpaceOfCheckpoint(uint64_t free_bytes) const;
@@ -55,7 +55,8 @@ class DenseIndex final : public Index {
  private:
   Status LoadCheckpoint(const Store& store, const LiveNumbers& live, const std::string& path,
                         const VectorFieldIndex::Resources& resources);
-  // Gives the slots of a checkpoint their vectors, and deletes those that the store has lost.
+  // Completes loading. If the checkpoint has no codes, gives its slots their vectors, and deletes
+  // those that the store has lost.
   Status RestoreVectors(const Store& store);
   void Delete(index::Slot slot);
   CheckpointPolicy::IndexCounts Counts() const;

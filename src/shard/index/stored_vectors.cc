@@ -24,17 +24,25 @@ Status ScanStoredVectors(const Store& store, size_t field_number,
   return it->status();
 }
 
-StatusOr<bool> StoredVectors::Read(uint64_t label, uint64_t fingerprint,
-                                   std::span<float> vector) const {
-  NumberReader numbers(store_.get());
-  VECTRON_ASSIGN_OR_RETURN(const std::string_view key, numbers.KeyOf(label));
-  if (key.empty()) return false;
-  storage::PinnedValue value;
-  VECTRON_ASSIGN_OR_RETURN(
-      const bool found,
-      store_->database().Get(Store::kVectors, VectorKey(field_number_, key), &value));
-  return found && DecodeValues({value.data(), value.size()}, vector) &&
-         index::Fingerprint(vector) == fingerprint;
+Status StoredVectors::Read(std::span<Request> requests) const {
+  std::vector<Number> numbers;
+  numbers.reserve(requests.size());
+  for (const Request& request : requests) numbers.push_back(request.label);
+  VECTRON_ASSIGN_OR_RETURN(std::vector<std::string> keys,
+                           NumberReader(store_.get()).KeysOf(numbers));
+  // The empty key of a dead number matches no vector.
+  for (std::string& key : keys) key = VectorKey(field_number_, key);
+  const std::vector<std::string_view> views(keys.begin(), keys.end());
+  std::vector<storage::PinnedValue> values(keys.size());
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<bool> found,
+                           store_->database().MultiGet(Store::kVectors, views, values));
+  for (size_t i = 0; i < requests.size(); ++i) {
+    Request& request = requests[i];
+    request.is_found = found[i] &&
+                       DecodeValues({values[i].data(), values[i].size()}, request.vector) &&
+                       index::Fingerprint(request.vector) == request.fingerprint;
+  }
+  return OkStatus();
 }
 
 }  // namespace vectron::shard

@@ -23,7 +23,7 @@ class StoredVectors final : public index::VectorSource {
   StoredVectors(std::shared_ptr<const Store> store, size_t field_number)
       : store_(std::move(store)), field_number_(field_number) {}
 
-  StatusOr<bool> Read(uint64_t label, uint64_t fingerprint, std::span<float> vector) const override;
+  Status Read(std::span<Request> requests) const override;
 
  private:
   const std::shared_ptr<const Store> store_;

@@ -18,6 +18,8 @@ index::IndexOptions IndexOptionsOf(const VectorConfig& config,
   index::IndexOptions options;
   options.runtime = resources.runtime;
   options.vector_source = resources.vector_source;
+  options.cache_budget = resources.cache_budget;
+  options.on_disk = config.on_disk;
   options.memory = resources.memory;
   options.dimension = config.dimension;
   options.metric = config.metric;
@@ -42,10 +44,6 @@ class VectorFieldIndexAdapter : public VectorFieldIndex {
   uint64_t Label(Slot slot) const override { return index_->Label(slot); }
   void Delete(Slot slot) override { index_->Delete(slot); }
   std::unique_ptr<Snapshot> TakeSnapshot() override { return index_->TakeSnapshot(); }
-  void RestoreVector(Slot slot, std::span<const float> values) override {
-    index_->RestoreVector(slot, values);
-  }
-  std::vector<Slot> FinishLoad() override { return index_->FinishLoad(); }
   uint64_t FingerprintOf(Slot slot) const override { return index_->FingerprintOf(slot); }
   StatusOr<Slot> Put(std::span<const float> vector, uint64_t label) override {
     return index_->Put(vector, label);
@@ -81,6 +79,7 @@ class VectorFieldIndexAdapter : public VectorFieldIndex {
                          uint64_t bytes_per_second_max) const override {
     return index_->WriteCheckpoint(snapshot, path, bytes_per_second_max);
   }
+  bool HasVectorsInMemory() const override { return index_->HasVectorsInMemory(); }
   index::IndexStats Stats() const override { return index_->Stats(); }
   void ForEachLive(const std::function<void(Slot, uint64_t)>& visit) const override {
     index_->ForEachLive(visit);
@@ -94,10 +93,17 @@ class DenseFieldIndex final : public VectorFieldIndexAdapter<VectorIndex> {
  public:
   using VectorFieldIndexAdapter::VectorFieldIndexAdapter;
 
+  bool NeedsVectors() const override { return index_->NeedsVectors(); }
+  void RestoreVector(Slot slot, std::span<const float> values) override {
+    index_->RestoreVector(slot, values);
+  }
+  std::vector<Slot> FinishLoad() override { return index_->FinishLoad(); }
   bool DoBackgroundWork(size_t count_max) override {
     const bool indexed_any = index_->IndexPending(count_max) > 0;
-    return index_->Consolidate() || indexed_any;
+    const bool consolidated = index_->Consolidate();
+    return index_->FillCache() || consolidated || indexed_any;
   }
+  uint64_t ReleaseCache(uint64_t bytes) override { return index_->ReleaseCache(bytes); }
   bool PurgeDeleted(const Snapshot& snapshot) override { return index_->PurgeDeleted(snapshot); }
   std::vector<uint64_t> LabelsToRelocate() override { return index_->LabelsToRelocate(); }
 };
@@ -107,6 +113,7 @@ class MultiVectorFieldIndex final : public VectorFieldIndexAdapter<MultiIndex> {
   using VectorFieldIndexAdapter::VectorFieldIndexAdapter;
 
   bool DoBackgroundWork(size_t) override { return false; }
+  uint64_t ReleaseCache(uint64_t bytes) override { return index_->Release(bytes); }
 };
 
 index::MultiIndexOptions MultiOptionsOf(const VectorConfig& config,
@@ -115,7 +122,9 @@ index::MultiIndexOptions MultiOptionsOf(const VectorConfig& config,
           .dimension = config.dimension,
           .metric = config.metric,
           .datatype = config.datatype,
-          .vector_source = resources.vector_source};
+          .vector_source = resources.vector_source,
+          .cache_budget = resources.cache_budget,
+          .on_disk = config.on_disk};
 }
 
 }  // namespace

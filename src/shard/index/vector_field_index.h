@@ -27,8 +27,9 @@ class VectorFieldIndex {
   struct Resources {
     Runtime* runtime = nullptr;
     MemoryLimit* memory = nullptr;  // Must outlive the index. Null means unlimited.
-    // Provides the full-precision values of an `on_disk` field. See index::IndexOptions.
+    // See index::IndexOptions.
     std::shared_ptr<const index::VectorSource> vector_source;
+    CacheBudget* cache_budget = nullptr;
   };
 
   static StatusOr<std::unique_ptr<VectorFieldIndex>> Create(const VectorConfig& config,
@@ -41,8 +42,10 @@ class VectorFieldIndex {
 
   // --- Only for the thread that applies Raft entries ---
 
-  virtual void RestoreVector(index::Slot slot, std::span<const float> vector) = 0;
-  [[nodiscard]] virtual std::vector<index::Slot> FinishLoad() = 0;
+  // A multivector index is complete once it is loaded, and needs none of the first three methods.
+  virtual bool NeedsVectors() const { return false; }
+  virtual void RestoreVector(index::Slot, std::span<const float>) {}
+  [[nodiscard]] virtual std::vector<index::Slot> FinishLoad() { return {}; }
   virtual uint64_t FingerprintOf(index::Slot slot) const = 0;
   virtual StatusOr<index::Slot> Put(std::span<const float> vector, uint64_t label) = 0;
   virtual uint64_t Label(index::Slot slot) const = 0;
@@ -60,9 +63,11 @@ class VectorFieldIndex {
   // Returns the score that a search would give `vector`.
   virtual StatusOr<float> Score(const SearchQuery& query, std::span<const float> vector) const = 0;
 
-  // Inserts up to `count_max` unindexed vectors into the HNSW graph, and repairs the graph after
-  // deletes. Returns false if there was no work.
+  // Inserts up to `count_max` unindexed vectors into the HNSW graph, repairs the graph after
+  // deletes, and fills the cache of vectors. Returns false if there was no work.
   virtual bool DoBackgroundWork(size_t count_max) = 0;
+  virtual uint64_t ReleaseCache(uint64_t bytes) = 0;
+  virtual bool HasVectorsInMemory() const = 0;
   // The next two methods are used by compaction and documented in VectorIndex. Only the dense index
   // overrides them. A multivector index frees deleted vectors automatically and never
   // write them to a checkpoint.

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "base/runtime.h"
+#include "index/testing/fake_vector_source.h"
 
 namespace vectron::shard {
 namespace {
@@ -31,9 +32,12 @@ TEST_P(VectorFieldIndexTest, CheckpointRoundTrips) {
     ASSERT_TRUE((*created)->Put(MakeVector(static_cast<float>(label)), label).ok());
   }
   ASSERT_TRUE((*created)->WriteCheckpoint(*(*created)->TakeSnapshot(), path, 0).ok());
-  const auto loaded = VectorFieldIndex::Load(Config(), {.runtime = &SystemRuntime()}, path);
+  const auto source = std::make_shared<index::testing::FakeVectorSource>();
+  const auto loaded = VectorFieldIndex::Load(
+      Config(), {.runtime = &SystemRuntime(), .vector_source = source}, path);
   ASSERT_TRUE(loaded.ok()) << loaded.status();
   (*loaded)->ForEachLive([&](index::Slot slot, uint64_t label) {
+    source->Add(MakeVector(static_cast<float>(label)));
     (*loaded)->RestoreVector(slot, MakeVector(static_cast<float>(label)));
   });
   EXPECT_TRUE((*loaded)->FinishLoad().empty());

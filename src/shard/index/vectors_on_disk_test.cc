@@ -100,13 +100,19 @@ class VectorsInMemoryTest : public VectorsOnDiskTest {
   VectorsInMemoryTest() { config().on_disk = false; }
 };
 
-TEST_F(VectorsInMemoryTest, AreStoredOnceAndKeepTheirGraph) {
+TEST_F(VectorsInMemoryTest, AreStoredOnceAndCachedAgainAfterARestart) {
   StartFilled();
   Close();
-  EXPECT_LT(BytesIn(options_.dir), kFloatBytes * 13 / 10);
-  EXPECT_LT(BytesIn(StateDir() + "/index"), kFloatBytes / 8);
+  EXPECT_LT(BytesIn(options_.dir), kFloatBytes * 16 / 10);
   Start();
   EXPECT_EQ(shard_->Stats().unindexed_vector_count, 0u);
+  EXPECT_FALSE(shard_->HasVectorsInMemory());
+  ExpectEqualToModel();
+  const uint64_t index_bytes = shard_->Stats().index_bytes;
+  while (shard_->DoIndexWork(64)) {
+  }
+  EXPECT_TRUE(shard_->HasVectorsInMemory());
+  EXPECT_EQ(shard_->Stats().index_bytes, index_bytes);
   ExpectEqualToModel();
 }
 
@@ -160,7 +166,8 @@ TEST_F(VectorsInMemoryTest, CheckpointAfterRecoveryReflectsDeletes) {
   ExpectEqualToModel();
 }
 
-TEST_F(VectorsInMemoryTest, IndexIsRebuiltIfMostVectorsChangedAfterTheCheckpoint) {
+TEST_F(VectorsInMemoryTest, IndexWithoutCodesIsRebuiltIfMostVectorsChangedAfterTheCheckpoint) {
+  config().quantization = Quantization::kNone;
   StartFilled();
   Restart();
   ASSERT_TRUE(Write(MakeUpsert(0, kCount * 2 / 3)).ok());
@@ -248,9 +255,10 @@ TEST_F(VectorsOnDiskTest, OnDiskSettingCanBeToggledDuringWrites) {
     ToggleOnDisk([&](uint64_t step) { ASSERT_TRUE(Write(MakeUpsert(step * 100, 5)).ok()); });
     ExpectEqualToModel();
     Close();
-    // Only the checkpoint of on_disk vectors has their codes.
-    EXPECT_EQ(BytesIn(StateDir() + "/index") > kFloatBytes / 4, on_disk);
     Start();
+    while (shard_->DoIndexWork(64)) {
+    }
+    EXPECT_EQ(shard_->HasVectorsInMemory(), !on_disk);
     ExpectEqualToModel();
   }
 }
@@ -371,9 +379,9 @@ class MultivectorStorageTest : public VectorsInMemoryTest,
     }
   }
   void ExpectMemoryUse(bool on_disk) const {
-    const uint64_t expected = on_disk ? 0 : kHalfBytes;
-    EXPECT_GE(shard_->Stats().index_bytes, expected);
-    EXPECT_LT(shard_->Stats().index_bytes, expected + kHalfBytes / 10);
+    ExpectScores(kPointCount);  // A search fills the cache.
+    EXPECT_EQ(shard_->HasVectorsInMemory(), !on_disk);
+    EXPECT_LT(shard_->Stats().index_bytes, kHalfBytes / 10);
   }
 };
 
@@ -385,7 +393,6 @@ TEST_P(MultivectorStorageTest, IsStoredOnceAndRecoversFromAnOlderCheckpoint) {
   EXPECT_LT(BytesIn(options_.dir), kHalfBytes * 13 / 10);
   Start();
   ExpectMemoryUse(GetParam());
-  ExpectScores(kPointCount);
   WritePoints(10, 20);
   ASSERT_TRUE(Write(MakeDelete(kPointCount - 5, 5)).ok());
   CrashWithFlushedStore();
@@ -398,11 +405,9 @@ TEST_P(MultivectorStorageTest, OnDiskSettingCanBeToggled) {
   WritePoints(0, kPointCount);
   ToggleOnDisk([&](uint64_t) { WritePoints(0, 1); });
   ExpectMemoryUse(!GetParam());
-  ExpectScores(kPointCount);
   Close();
   Start();
   ExpectMemoryUse(!GetParam());
-  ExpectScores(kPointCount);
 }
 
 TEST_P(MultivectorStorageTest, SearchesSucceedDuringOverwrites) {

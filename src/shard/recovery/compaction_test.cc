@@ -75,6 +75,7 @@ TEST_F(CompactionTest, DefragmentsIndexWithoutChangingFilteredSearchResults) {
   constexpr uint64_t kCount = 2000;
   VectorConfig& config = options_.descriptor.vectors[0];
   config.dimension = 2048;
+  config.quantization = Quantization::kNone;  // The vectors then count in index_bytes.
   config.index.set_m(4);
   config.index.set_ef_construct(8);
   Start();

@@ -246,13 +246,13 @@ TEST_F(ShardRecoveryTest, ScrubDetectsCorruptionAndShardStopsServing) {
 }
 
 TEST_F(ShardRecoveryTest, ReadDetectsCorruptionAndShardStopsServing) {
-  options_.descriptor.vectors[0].on_disk = true;  // so that Open does not read the vectors
+  options_.descriptor.vectors[0].kind = VectorKind::kMulti;  // so that Open reads no vectors
   options_.descriptor.vectors[0].dimension = 100;
   Start();
   for (uint64_t id = 0; id < 20; ++id) {
-    ASSERT_TRUE(
-        Upsert({{PointId(id), {{"", std::vector<float>(100, static_cast<float>(id) + 0.5f)}}, ""}})
-            .ok());
+    NamedVector vector{"", std::vector<float>(100, static_cast<float>(id) + 0.5f)};
+    vector.vector_count = 1;
+    ASSERT_TRUE(Upsert({{PointId(id), {std::move(vector)}, ""}}).ok());
   }
   ASSERT_TRUE(shard_->Close().ok());
   Kill();

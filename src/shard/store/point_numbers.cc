@@ -106,7 +106,7 @@ Status NumberReader::LoadPage(uint64_t page_number) {
   return OkStatus();
 }
 
-StatusOr<std::string_view> NumberReader::KeyOf(Number number) {
+StatusOr<std::string_view> NumberReader::CachedKeyOf(Number number) {
   if (number / kKeysPerPage != page_number_)
     VECTRON_RETURN_IF_ERROR(LoadPage(number / kKeysPerPage));
   if (page_ != nullptr) {
@@ -114,6 +114,36 @@ StatusOr<std::string_view> NumberReader::KeyOf(Number number) {
     const auto [begin, end] = LoadUnaligned<std::array<uint16_t, 2>>(offsets);
     if (begin < end) return std::string_view(*page_).substr(begin, end - begin);
   }
+  return std::string_view();
+}
+
+StatusOr<std::vector<std::string>> NumberReader::KeysOf(std::span<const Number> numbers) {
+  std::vector<std::string> keys;
+  std::vector<std::string> tagged;
+  keys.reserve(numbers.size());
+  for (const Number number : numbers) {
+    VECTRON_ASSIGN_OR_RETURN(const std::string_view cached, CachedKeyOf(number));
+    keys.emplace_back(cached);
+    if (cached.empty()) tagged.push_back(kByNumberTag + BigEndian(number));
+  }
+  if (tagged.empty()) return keys;
+  const std::vector<std::string_view> views(tagged.begin(), tagged.end());
+  std::vector<storage::PinnedValue> values(views.size());
+  VECTRON_ASSIGN_OR_RETURN(
+      const std::vector<bool> found,
+      store_.database().MultiGet(Store::kNumbers, views, values, {.snapshot = snapshot_}));
+  size_t next = 0;
+  for (std::string& key : keys) {
+    if (!key.empty()) continue;
+    if (found[next]) key = values[next].ToString();
+    ++next;
+  }
+  return keys;
+}
+
+StatusOr<std::string_view> NumberReader::KeyOf(Number number) {
+  VECTRON_ASSIGN_OR_RETURN(const std::string_view cached, CachedKeyOf(number));
+  if (!cached.empty()) return cached;
   ChargeWork(work::kRecord);
   VECTRON_ASSIGN_OR_RETURN(auto key,
                            store_.database().Get(Store::kNumbers, kByNumberTag + BigEndian(number),

@@ -61,6 +61,8 @@ class NumberReader {
   // Returns the key of a live number's point, which is valid until the next call. For a dead
   // number, it returns that or an empty key.
   StatusOr<std::string_view> KeyOf(Number number);
+  // Like KeyOf, with one read for all keys that are not cached.
+  StatusOr<std::vector<std::string>> KeysOf(std::span<const Number> numbers);
   // `number` must be live.
   StatusOr<PointId> IdOf(Number number);
 
@@ -74,6 +76,8 @@ class NumberReader {
 
  private:
   Status LoadPage(uint64_t page_number);
+  // Returns an empty key if the cache cannot tell.
+  StatusOr<std::string_view> CachedKeyOf(Number number);
 
   const Store& store_;
   const storage::Snapshot* const snapshot_;
