@@ -36,6 +36,9 @@ rocksdb::DBOptions ToRocksOptions(const DatabaseOptions& options) {
   // Using fewer partitions barely increases lock contention: RocksDB pins the table readers of the
   // first files that it opens, so lookups in those files bypass this cache.
   rocks.table_cache_numshardbits = 2;
+  // A shard may be opened for a single request. By default, that would start 15 threads for each
+  // column family, to open at most 16 files.
+  rocks.max_file_opening_threads = 1;
   rocks.atomic_flush = options.durability == Durability::kFlush;
   // Closing a database never flushes its memtables. With Durability::kFlush (no WAL), the owner of
   // the database must flush first if it wants to keep the latest writes.
