@@ -63,7 +63,7 @@ Status ReadStep(ShardState& state, const ReadView& view, std::vector<IndexPtr>* 
       bytes += record.payload.size();
       return state.indexes.Add({&point, 1}, &reader, indexes);
     };
-    status = view.ForEachRecord(batch, add);
+    status = view.ForEachRecord(batch, add, Caching::kBypass);
     count += batch.size();
   }
   // The indexes may have part of a batch.

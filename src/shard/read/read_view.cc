@@ -15,8 +15,9 @@ const ReadView::Entry* ReadView::Find(std::string_view key) const {
 
 Status ReadView::ForEachRecord(
     std::span<const std::string> keys,
-    absl::FunctionRef<Status(size_t, const PointId&, const RecordView&)> visit) const {
-  VECTRON_ASSIGN_OR_RETURN(const auto records, store->ReadRecords(keys, snapshot.get()));
+    absl::FunctionRef<Status(size_t, const PointId&, const RecordView&)> visit,
+    Caching caching) const {
+  VECTRON_ASSIGN_OR_RETURN(const auto records, store->ReadRecords(keys, snapshot.get(), caching));
   for (size_t i = 0; i < keys.size(); ++i) {
     if (!records[i].has_value()) return MissingRecordError(*store);
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord + records[i]->size()));

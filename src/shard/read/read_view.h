@@ -31,9 +31,9 @@ struct ReadView {
   // Returns null if no current index has this Index::key.
   const Entry* Find(std::string_view key) const;
   // Calls visit(i, id, record) for the point of each of `keys`, which must exist.
-  Status ForEachRecord(
-      std::span<const std::string> keys,
-      absl::FunctionRef<Status(size_t, const PointId&, const RecordView&)> visit) const;
+  Status ForEachRecord(std::span<const std::string> keys,
+                       absl::FunctionRef<Status(size_t, const PointId&, const RecordView&)> visit,
+                       Caching caching = Caching::kFill) const;
 
   std::shared_ptr<const Store> store;  // Declared first, because the rest uses its database.
   std::shared_ptr<const storage::Snapshot> snapshot;

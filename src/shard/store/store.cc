@@ -319,11 +319,13 @@ LogIndex Store::DurableAppliedIndex() const {
 }
 
 StatusOr<std::vector<std::optional<std::string>>> Store::ReadRecords(
-    std::span<const std::string> keys, const storage::Snapshot* snapshot) const {
+    std::span<const std::string> keys, const storage::Snapshot* snapshot, Caching caching) const {
   const std::vector<std::string_view> views(keys.begin(), keys.end());
   std::vector<storage::PinnedValue> values(keys.size());
-  VECTRON_ASSIGN_OR_RETURN(const std::vector<bool> found,
-                           database_->MultiGet(kPoints, views, values, {.snapshot = snapshot}));
+  VECTRON_ASSIGN_OR_RETURN(
+      const std::vector<bool> found,
+      database_->MultiGet(kPoints, views, values,
+                          {.snapshot = snapshot, .fill_cache = caching == Caching::kFill}));
   std::vector<std::optional<std::string>> records(keys.size());
   for (size_t i = 0; i < keys.size(); ++i) {
     if (found[i]) records[i] = values[i].ToString();

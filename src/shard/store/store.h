@@ -59,6 +59,9 @@ struct StoreState {
 // not yet processed.
 inline constexpr size_t kRecordsPerRead = 64;
 
+// Whether a read puts its blocks into RocksDB's cache. A pass over all points should not.
+enum class Caching : uint8_t { kFill, kBypass };
+
 // Returns the options for iterating over the keys that start with `prefix`, which must not end with
 // the byte 0xff, from the key `from` on.
 storage::IterateOptions KeysWithPrefix(std::string prefix, const storage::Snapshot* snapshot,
@@ -138,7 +141,8 @@ class Store {
 
   // Returns one record per key, or nullopt for a point that does not exist.
   StatusOr<std::vector<std::optional<std::string>>> ReadRecords(
-      std::span<const std::string> keys, const storage::Snapshot* snapshot) const;
+      std::span<const std::string> keys, const storage::Snapshot* snapshot,
+      Caching caching = Caching::kFill) const;
   // Returns nullopt if the point has no vector in the field.
   StatusOr<std::optional<NamedVector>> ReadVector(size_t field_number, std::string_view key,
                                                   const storage::Snapshot* snapshot) const;
