@@ -91,8 +91,9 @@ vectron_proto(vectron_proto_internal PROTOS vectron/internal/backup.proto
                                             vectron/internal/placement.proto
                                             vectron/internal/shard.proto
                                             vectron/internal/shard_index.proto
+                                            vectron/internal/shard_summary.proto
               DEPS vectron_proto_model
-              COLD vectron/internal/backup.proto)
+              COLD vectron/internal/backup.proto vectron/internal/shard_summary.proto)
 # The requests and responses that nodes exchange.
 vectron_proto(vectron_proto_peer PROTOS vectron/peer/placement.proto
                                         vectron/peer/raft.proto

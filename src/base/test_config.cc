@@ -16,6 +16,8 @@ const TestConfig* ActiveTestConfig() {
       .checkpoint_changed_min = 8,
       .checkpoint_changed_fraction = 0.01,
       .compaction_delay_max = std::chrono::seconds(5),
+      .unload_after = std::chrono::seconds(1),
+      .large_index_bytes = 64 << 10,
       .flush_threshold_bytes = 8 << 10,
       .log_segment_bytes = 64 << 10,
       .shard_memory_divisor = 256,

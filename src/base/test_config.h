@@ -26,6 +26,9 @@ struct TestConfig {
   double checkpoint_changed_fraction;             // shard::ShardOptions
   std::chrono::seconds compaction_delay_max;      // worker::WorkerOptions
 
+  std::chrono::milliseconds unload_after;  // worker/unloader.cc. Regardless of memory.
+  uint64_t large_index_bytes;              // shard::ShardOptions
+
   uint64_t flush_threshold_bytes;  // consensus::HostOptions
   uint64_t log_segment_bytes;      // consensus::HostOptions
 

@@ -40,7 +40,9 @@ vectron_library(vectron_shard
     recovery/state_directory.cc
     recovery/upgrade.cc
     shard.cc
+    shard_loader.cc
     shard_state.cc
+    shard_summary.cc
     store/id_set_store.cc
     store/point_numbers.cc
     store/record.cc
@@ -72,6 +74,7 @@ vectron_test(shard_test
     recovery/recovery_test.cc
     recovery/snapshot_store_test.cc
     shard_concurrency_test.cc
+    shard_loader_test.cc
     shard_memory_test.cc
     shard_replica_test.cc
     shard_test.cc

@@ -10,6 +10,7 @@
 #include "base/atomic_file.h"
 #include "base/budget.h"
 #include "base/check.h"
+#include "base/coverage_mark.h"
 #include "base/logging.h"
 #include "base/retry_window.h"
 #include "model/resharding.h"
@@ -21,6 +22,7 @@
 #include "shard/index/postings_index.h"
 #include "shard/read/shard_reader.h"
 #include "shard/recovery/snapshot.h"
+#include "shard/shard_loader.h"
 #include "shard/shard_state.h"
 #include "shard/store/tenant_table.h"
 #include "storage/files.h"
@@ -63,31 +65,22 @@ uint64_t UnindexedCountMax(const VectorConfig& config, const ShardOptions& optio
       1, static_cast<uint64_t>(static_cast<double>(scan_time_max.count()) / scan_ns));
 }
 
-// Opens a state, and brings the serving dense indexes up to date.
-StatusOr<std::shared_ptr<ShardState>> OpenState(const std::string& path, ShardState::Mode mode,
-                                                const ShardOptions& options,
-                                                const ShardEnvironment& environment) {
-  const TimePoint begin = environment.runtime->Now();
-  VECTRON_ASSIGN_OR_RETURN(auto state, ShardState::Open(path, mode, options, environment));
-  const TimePoint opened = environment.runtime->Now();
-  const ReadViewPtr view = state->view();
-  std::vector<std::string> keys;
-  for (size_t field_number = 0; field_number < view->schema().size(); ++field_number) {
-    if (!view->schema().vector(field_number).is_sparse())
-      keys.push_back(FieldIndex(view->schema(), field_number).SerializeAsString());
-  }
-  const Status loaded = CatchUp(*state, keys);
-  // RocksDB's error for a corrupt vector does not name the file, but the verification's does.
-  if (ReasonOf(loaded) == Reason::kCorruption)
-    VECTRON_RETURN_IF_ERROR(storage::VerifyFiles(state->database()));
-  VECTRON_RETURN_IF_ERROR(loaded);
-  if (mode == ShardState::Mode::kCreate) return state;
-  const auto ms = [](Duration duration) { return duration / std::chrono::milliseconds(1); };
-  const TimePoint end = environment.runtime->Now();
-  VECTRON_LOG_INFO("shard {} with {} points is ready after {} ms: store {} ms, index {} ms",
-                   options.shard.value(), view->state.hash.point_count, ms(end - begin),
-                   ms(opened - begin), ms(end - opened));
-  return state;
+using User = ShardLoader::User;
+
+// Returns a part of the shard's StoreState, without loading the shard.
+template <typename Part>
+Part StoredPart(const ShardLoader& loader, Part StoreState::*part) {
+  const ShardLoader::Current now = loader.current();
+  if (now.state == nullptr) return now.summary->state.*part;
+  return now.state->view()->state.*part;
+}
+
+Status LoadingError(const Status& last_attempt) {
+  CoverageMark("read_deferred_for_load");
+  if (ReasonOf(last_attempt) != Reason::kMemoryFull)
+    return RecoveringError("this replica is being loaded into memory");
+  return RecoveringError("this replica cannot be loaded until others are idle: " +
+                         std::string(last_attempt.message()));
 }
 
 template <typename Call>
@@ -113,6 +106,7 @@ bool WantsMerge(const ReadView& view) {
 Shard::Shard(ShardOptions options, ShardEnvironment environment, StateDirectory directory)
     : options_(std::move(options)),
       environment_(std::move(environment)),
+      loader_(std::make_unique<ShardLoader>(&options_, &environment_)),
       applier_(std::make_unique<Applier>(options_, &writes_)),
       directory_(std::move(directory)),
       flushes_(environment_.background,
@@ -132,7 +126,15 @@ Shard::Shard(ShardOptions options, ShardEnvironment environment, StateDirectory 
                  }),
       indexer_(
           environment_.foreground != nullptr ? environment_.foreground : environment_.background,
-          [this] { return DoIndexerWork(*state()); }) {}
+          [this] {
+            const ShardLoader::Current now = loader_->current();
+            return now.has_indexes() && DoIndexerWork(*now.state);
+          }),
+      loads_(environment_.loads != nullptr ? environment_.loads : environment_.background, [this] {
+        // A fault is recorded in CorruptionStatus. Anything else is tried again when needed.
+        Load(Residency::kLoaded).IgnoreError();
+        return false;
+      }) {}
 
 StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
                                              const ShardEnvironment& environment) {
@@ -143,70 +145,117 @@ StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
   const bool is_new = directory.is_new();
   VECTRON_ASSIGN_OR_RETURN(const std::string path,
                            is_new ? directory.PrepareNext() : directory.current());
-  VECTRON_ASSIGN_OR_RETURN(
-      auto state, OpenState(path, is_new ? ShardState::Mode::kCreate : ShardState::Mode::kOpen,
-                            options, environment));
-  if (is_new) VECTRON_RETURN_IF_ERROR(directory.SwitchToNext());
-  VECTRON_RETURN_IF_ERROR(directory.RemoveStaleStates());
   std::shared_ptr<Shard> shard(new Shard(options, environment, std::move(directory)));
-  shard->Install(std::move(state));
+  VECTRON_RETURN_IF_ERROR(
+      shard->loader_->Open(path, is_new ? ShardState::Mode::kCreate : ShardState::Mode::kOpen));
+  if (is_new) VECTRON_RETURN_IF_ERROR(shard->directory_.SwitchToNext());
+  VECTRON_RETURN_IF_ERROR(shard->directory_.RemoveStaleStates());
+  if (const ShardLoader::Current now = shard->loader_->current(); !now.has_indexes()) {
+    MutexLock lock(shard->mutex_);
+    shard->hash_quantiles_ = now.summary->hash_quantiles;
+    if (!shard->hash_quantiles_.empty())
+      shard->point_count_of_quantiles_ = now.summary->state.hash.point_count;
+  }
+  shard->StartIndexing();
   return shard;
 }
 
-void Shard::Install(std::shared_ptr<ShardState> state) {
-  {
-    MutexLock lock(mutex_);
-    if (declared_.has_value()) state->indexes.Declare(*declared_);
-    state_.swap(state);
-  }
-  if (state != nullptr) state->MarkReplaced();
-  if (HasWorkForIndexer(*this->state())) indexer_.Start();
+void Shard::StartIndexing() const {
+  const ShardLoader::Current now = loader_->current();
+  if (now.has_changes) loads_.Start();
+  if (now.state != nullptr && now.has_indexes() && HasWorkForIndexer(*now.state)) indexer_.Start();
 }
 
 Shard::~Shard() {
-  state()->database().DisableManualCompactions();
+  if (const std::shared_ptr<ShardState> current = loaded_state())
+    current->database().DisableManualCompactions();
   StopBackgroundWork();
 }
 
 void Shard::StopBackgroundWork() {
-  IndexContext& indexes = state()->indexes.context();
-  indexes.is_closing = true;
-  for (BackgroundRunner* runner : {&indexer_, &saves_, &quantiles_, &flushes_}) runner->Stop();
-  indexes.is_closing = false;
+  const std::shared_ptr<ShardState> current = loaded_state();
+  if (current != nullptr) current->indexes.context().is_closing = true;
+  for (BackgroundRunner* runner : {&loads_, &indexer_, &saves_, &quantiles_, &flushes_})
+    runner->Stop();
+  if (current != nullptr) current->indexes.context().is_closing = false;
 }
 
 Status Shard::Close() {
   StopBackgroundWork();
-  const std::shared_ptr<ShardState> current = state();
-  VECTRON_RETURN_IF_ERROR(current->CorruptionStatus());
-  VECTRON_RETURN_IF_ERROR(current->database().Flush());
-  return SaveIndexes(*current, SaveRule::kIfWorthwhile);
+  VECTRON_RETURN_IF_ERROR(CorruptionStatus());
+  if (const std::shared_ptr<ShardState> current = loaded_state()) {
+    VECTRON_RETURN_IF_ERROR(current->database().Flush());
+    VECTRON_RETURN_IF_ERROR(SaveIndexes(*current, SaveRule::kIfWorthwhile));
+  }
+  // A large shard that is in use gets no summary. So the next start loads it before the node is
+  // ready, and a rolling restart does not leave all of its replicas unloaded.
+  const ShardUsage use = usage();
+  const bool stays_loaded = use.residency == Residency::kLoaded && use.is_used &&
+                            Stats().index_bytes >= options_.large_index_bytes;
+  if (!options_.opens_on_demand || stays_loaded) return OkStatus();
+  return loader_->Unload(HashQuantiles()).status();
 }
 
-std::shared_ptr<ShardState> Shard::state() const {
-  MutexLock lock(mutex_);
-  return state_;
+std::shared_ptr<ShardState> Shard::loaded_state() const { return loader_->current().state; }
+
+StatusOr<std::shared_ptr<ShardState>> Shard::Load(Residency residency) const {
+  VECTRON_ASSIGN_OR_RETURN(const ShardLoader::Current now, loader_->OpenStore(User::kBackground));
+  if (residency != Residency::kLoaded || now.has_indexes()) return now.state;
+  VECTRON_RETURN_IF_ERROR(loader_->LoadIndexes(now));
+  StartIndexing();
+  return now.state;
 }
 
-LogIndex Shard::AppliedIndex() const { return state()->view()->applied(); }
+ShardUsage Shard::usage() const { return loader_->usage(); }
+
+Status Shard::CheckIndexesFit() {
+  loader_->MarkUsed();
+  const MemoryLimit* const memory = environment_.memory;
+  if (memory == nullptr || loader_->current().has_indexes()) return OkStatus();
+  const uint64_t bytes = Stats().index_bytes;
+  if (bytes < options_.large_index_bytes ||
+      memory->UsedBytes() + bytes < memory->high_watermark_bytes())
+    return OkStatus();
+  loads_.Start();
+  return LoadingError(loader_->index_load_status());
+}
+
+StatusOr<bool> Shard::Unload() {
+  // The next scrub would start over. An open store alone takes little memory.
+  if (is_scrubbing_ && usage().residency == Residency::kStoreOpen) return false;
+  return loader_->Unload(HashQuantiles());
+}
+
+LogIndex Shard::AppliedIndex() const { return CurrentStateHash().index; }
 
 LogIndex Shard::DurableIndex() const {
+  const ShardLoader::Current now = loader_->current();
+  if (now.state == nullptr) return now.summary->durable;
   // A flush can end between the write of a batch and its view.
-  const std::shared_ptr<ShardState> current = state();
-  const ReadViewPtr view = current->view();
-  return std::min(current->DurableIndex(), view->applied());
+  const ReadViewPtr view = now.state->view();
+  return std::min(now.state->DurableIndex(), view->applied());
 }
 
 StatusOr<std::vector<consensus::ApplyResult>> Shard::Apply(
     std::span<const consensus::CommittedEntry> entries) {
   // Apply shares code with reads, but its outcome must not depend on the budget of any request.
   const BudgetScope unlimited(nullptr);
+  if (loader_->SkipEmptyEntries(entries))
+    return std::vector<consensus::ApplyResult>(entries.size(), std::string());
+  VECTRON_ASSIGN_OR_RETURN(const ShardLoader::Current now, loader_->OpenStore(User::kBackground));
+  ShardState& current = *now.state;
   ReclaimMemory();
-  const std::shared_ptr<ShardState> current = state();
-  const LogIndex filled_at = current->filled_at();
-  auto results = applier_->Apply(*current, entries);
-  if (current->filled_at() != filled_at) flushes_.Start();
-  if (WantsMerge(*current->view())) indexer_.Start();
+  const LogIndex filled_at = current.filled_at();
+  const LogIndex last_write = current.view()->state.last_write;
+  auto results = applier_->Apply(current, entries);
+  const ReadViewPtr view = current.view();
+  if (view->state.last_write != last_write) loader_->MarkUsed();
+  if (current.filled_at() != filled_at) flushes_.Start();
+  if (WantsMerge(*view)) indexer_.Start();
+  if (!now.has_indexes()) {
+    loader_->FindUnindexedChanges();
+    StartIndexing();
+  }
   return results;
 }
 
@@ -214,7 +263,7 @@ StatusOr<std::vector<consensus::ApplyResult>> Shard::Apply(
 // is the only throttle on a replica that catches up with its log.
 void Shard::ReclaimMemory() {
   const auto is_short = [this] {
-    const ReadViewPtr view = state()->view();
+    const ReadViewPtr view = loaded_state()->view();
     bool has_deleted = false;
     ForEachDenseIndex(*view,
                       [&](DenseIndex& index) { has_deleted |= index.HasManyDeletedVectors(); });
@@ -228,7 +277,9 @@ void Shard::ReclaimMemory() {
 }
 
 void Shard::Flush() const {
-  const std::shared_ptr<ShardState> current = state();
+  if (loaded_state() == nullptr && DurableIndex() == AppliedIndex()) return;
+  const std::shared_ptr<ShardState> current = Load(Residency::kStoreOpen).value_or(nullptr);
+  if (current == nullptr) return;
   // RocksDB resumes by itself only after errors that it recognizes as out-of-space errors. Other
   // errors need an explicit call to Resume, which logs the outcome.
   if (!current->database().BackgroundError().ok())
@@ -239,13 +290,15 @@ void Shard::Flush() const {
 }
 
 void Shard::SaveDueIndexes() const {
-  const Status status = SaveIndexes(*state(), SaveRule::kIfDue);
+  const std::shared_ptr<ShardState> current = loaded_state();
+  if (current == nullptr) return;
+  const Status status = SaveIndexes(*current, SaveRule::kIfDue);
   if (!status.ok() && ReasonOf(status) != Reason::kCancelled)
     VECTRON_LOG_WARN("shard {}: checkpoint failed: {}", options_.shard.value(), status.ToString());
 }
 
 StatusOr<LogIndex> Shard::SaveSnapshot(const std::string& dir) {
-  const std::shared_ptr<ShardState> current = state();
+  VECTRON_ASSIGN_OR_RETURN(const auto current, Load(Residency::kStoreOpen));
   const StatusOr<StateHash> saved = WriteSnapshot(*current, dir, SnapshotUse::kReplica);
   const Status status = saved.ok() ? VerifySnapshot(dir, environment_.resources) : saved.status();
   if (status.ok()) return saved->index;
@@ -256,15 +309,17 @@ StatusOr<LogIndex> Shard::SaveSnapshot(const std::string& dir) {
 }
 
 StatusOr<StateHash> Shard::ExportSnapshot(const std::string& dir) {
-  return WriteSnapshot(*state(), dir, SnapshotUse::kBackup);
+  VECTRON_ASSIGN_OR_RETURN(const auto current, Load(Residency::kStoreOpen));
+  return WriteSnapshot(*current, dir, SnapshotUse::kBackup);
 }
 
 Status Shard::RestoreSnapshot(const std::string& dir) {
   const std::string context = fmt::format("shard {}: snapshot {}", options_.shard.value(), dir);
-  const std::shared_ptr<ShardState> old = state();
+  VECTRON_ASSIGN_OR_RETURN(const auto old, Load(Residency::kStoreOpen));
   const absl::Cleanup resume = [&old] { old->is_suspended = false; };
   MemoryLimit* const memory = environment_.memory;
   VECTRON_ASSIGN_OR_RETURN(const uint64_t bytes, memory ? MemoryBytesOfSnapshot(dir) : 0);
+  if (bytes > 0 && environment_.make_room) environment_.make_room(bytes);
   if (bytes > 0 && !memory->Fits(bytes)) UnloadDenseIndexes(*old);
   if (bytes > 0) VECTRON_RETURN_IF_ERROR(Annotate(memory->Reserve(bytes), context));
   const absl::Cleanup unreserve = [&] {
@@ -274,10 +329,11 @@ Status Shard::RestoreSnapshot(const std::string& dir) {
   VECTRON_ASSIGN_OR_RETURN(const std::string path, directory_.PrepareNext());
   const auto install = [&]() -> Status {
     VECTRON_RETURN_IF_ERROR(CloneSnapshot(dir, path));
-    VECTRON_ASSIGN_OR_RETURN(
-        auto next, OpenState(path, ShardState::Mode::kFromSnapshot, options_, environment_));
+    VECTRON_ASSIGN_OR_RETURN(auto next,
+                             loader_->OpenWithIndexes(path, ShardState::Mode::kFromSnapshot));
     VECTRON_RETURN_IF_ERROR(directory_.SwitchToNext());
-    Install(std::move(next));
+    loader_->Install(std::move(next));
+    StartIndexing();
     return OkStatus();
   };
   const Status status = install();
@@ -309,7 +365,13 @@ void Shard::UnloadDenseIndexes(ShardState& state) const {
 Status Shard::Read(absl::FunctionRef<Status(ShardReader&)> read) const {
   auto waiting = ReadContext::Waiting::kIfCheaper;
   for (int attempt = 1;; ++attempt) {
-    const std::shared_ptr<ShardState> current = state();
+    VECTRON_ASSIGN_OR_RETURN(const ShardLoader::Current now, loader_->OpenStore(User::kClient));
+    const std::shared_ptr<ShardState>& current = now.state;
+    // A long load must not hold up a search thread, nor a read that another replica can serve.
+    const bool is_deferred =
+        !now.has_indexes() && now.summary->stats.index_bytes >= options_.large_index_bytes;
+    // If this fails, the read finds out whether it needs the indexes.
+    if (!now.has_indexes() && !is_deferred) Load(Residency::kLoaded).IgnoreError();
     std::vector<std::string> awaited;
     {
       ReadContext context(current.get(), current->view(), waiting);
@@ -317,9 +379,10 @@ Status Shard::Read(absl::FunctionRef<Status(ShardReader&)> read) const {
       ShardReader reader(&context);
       const Status status = read(reader);
       const bool was_damaged = !status.ok() && ReplaceDamagedIndexes(*current, context.view());
-      if (was_damaged || context.has_missed_index()) indexer_.Start();
+      if (was_damaged || context.has_missed_index()) (is_deferred ? loads_ : indexer_).Start();
       if (status.ok()) return status;
       if (!was_damaged && context.awaited().empty()) return current->RecordIfCorrupt(status);
+      if (is_deferred) return LoadingError(loader_->index_load_status());
       if (attempt == kReadAttemptsMax)
         return MakeError(Reason::kUnavailable, std::string(status.message()));
       awaited = context.awaited();
@@ -361,9 +424,13 @@ StatusOr<AggregationResult> Shard::Aggregate(const AggregationQuery& query,
 
 StatusOr<ExpiryScan> Shard::ScanForExpired(const model::Expiry& rule, const ExpiryCutoff& cutoff,
                                            const PointId& from) const {
-  return ReadOnce(*this, [&](ShardReader& reader) {
-    return shard::ScanForExpired(*reader.view().store, *reader.view().snapshot, rule, cutoff, from);
-  });
+  VECTRON_ASSIGN_OR_RETURN(const auto current, Load(Residency::kStoreOpen));
+  const ReadViewPtr view = current->view();
+  VECTRON_RETURN_IF_ERROR(current->CheckServeable(*view));
+  StatusOr<ExpiryScan> scan =
+      shard::ScanForExpired(*view->store, *view->snapshot, rule, cutoff, from);
+  if (!scan.ok()) return current->RecordIfCorrupt(scan.status());
+  return scan;
 }
 
 Status Shard::ReadFeedBatch(const HashRange& range, internal::FeedBatch* batch) const {
@@ -374,18 +441,45 @@ Status Shard::ReadFeedBatch(const HashRange& range, internal::FeedBatch* batch) 
   });
 }
 
-ShardDescriptorPtr Shard::descriptor() const { return state()->view()->store->descriptor(); }
-bool Shard::IsDescriptorInLog() const { return state()->is_descriptor_in_log; }
-Fence Shard::fence() const { return state()->view()->state.fence; }
-internal::ReshardingState Shard::resharding() const { return state()->view()->state.resharding; }
-GarbageStats Shard::garbage() const { return state()->view()->state.garbage; }
-StateHash Shard::CurrentStateHash() const { return state()->view()->state.hash; }
-storage::DatabaseStats Shard::StoreStats() const { return state()->database().Stats(); }
-Status Shard::CorruptionStatus() const { return state()->CorruptionStatus(); }
+ShardDescriptorPtr Shard::descriptor() const {
+  const ShardLoader::Current now = loader_->current();
+  if (now.state == nullptr) return now.summary->descriptor;
+  return now.state->view()->store->descriptor();
+}
+
+bool Shard::IsDescriptorInLog() const {
+  const std::shared_ptr<ShardState> current = loaded_state();
+  return current != nullptr && current->is_descriptor_in_log;
+}
+
+Fence Shard::fence() const { return StoredPart(*loader_, &StoreState::fence); }
+GarbageStats Shard::garbage() const { return StoredPart(*loader_, &StoreState::garbage); }
+StateHash Shard::CurrentStateHash() const { return StoredPart(*loader_, &StoreState::hash); }
+Status Shard::CorruptionStatus() const { return loader_->CorruptionStatus(); }
+
+internal::ReshardingState Shard::resharding() const {
+  return StoredPart(*loader_, &StoreState::resharding);
+}
+
+storage::DatabaseStats Shard::StoreStats() const {
+  const ShardLoader::Current now = loader_->current();
+  return now.state == nullptr ? now.summary->store : now.state->database().Stats();
+}
 
 ShardStats Shard::Stats() const {
-  const std::shared_ptr<ShardState> current = state();
-  ShardStats stats = StatsOf(*current);
+  const ShardLoader::Current now = loader_->current();
+  ShardStats stats;
+  if (now.has_indexes() || (now.has_changes && now.state != nullptr)) {
+    stats = StatsOf(*now.state);
+  } else {
+    stats = now.summary->stats;
+    const StateHash hash = CurrentStateHash();
+    stats.applied = hash.index;
+    stats.point_count = hash.point_count;
+    stats.vector_bytes = StoredPart(*loader_, &StoreState::totals).vector_bytes;
+    // An index has been declared, and is about to be built.
+    if (now.has_changes) stats.unindexed_payload_count = stats.point_count;
+  }
   stats.searches_per_second = searches_.per_second();
   stats.writes_per_second = writes_.per_second();
   return stats;
@@ -397,16 +491,15 @@ std::vector<uint64_t> Shard::HashQuantiles() const {
 }
 
 void Shard::UpdateHashQuantiles() {
-  uint64_t count = 0;
-  auto quantiles = ReadOnce(*this, [&count](ShardReader& reader) {
-    const ReadView& view = reader.view();
-    count = view.state.hash.point_count;
-    return TenantTable(view.store.get(), view.snapshot.get())
-        .HashQuantiles(view.store->descriptor()->range);
-  });
-  if (!quantiles.ok()) return;
+  const std::shared_ptr<ShardState> current = loaded_state();
+  if (current == nullptr) return;
+  const ReadViewPtr view = current->view();
+  if (!current->CheckServeable(*view).ok()) return;
+  auto quantiles = TenantTable(view->store.get(), view->snapshot.get())
+                       .HashQuantiles(view->store->descriptor()->range);
+  if (!quantiles.ok()) return current->RecordIfCorrupt(quantiles.status()).IgnoreError();
   MutexLock lock(mutex_);
-  point_count_of_quantiles_ = count;
+  point_count_of_quantiles_ = view->state.hash.point_count;
   hash_quantiles_ = *std::move(quantiles);
 }
 
@@ -415,52 +508,62 @@ Status Shard::CheckRoute(uint64_t range_version) const {
 }
 
 Status Shard::CheckOwnsRange() const {
-  const ReadViewPtr view = state()->view();
-  if (view->state.resharding.handover().is_sealed()) return SealedError();
-  if (!view->state.resharding.is_filling()) return OkStatus();
+  const ShardLoader::Current now = loader_->current();
+  const ReadViewPtr view = now.state != nullptr ? now.state->view() : nullptr;
+  const StoreState& stored = view != nullptr ? view->state : now.summary->state;
+  if (stored.resharding.handover().is_sealed()) return SealedError();
+  if (!stored.resharding.is_filling()) return OkStatus();
   return RecoveringError("the shard is waiting for the last writes of the shards that it replaces");
 }
 
 bool Shard::IsFillDurable() const {
-  const std::shared_ptr<ShardState> current = state();
-  return current->filled_at() == LogIndex() || current->DurableIndex() >= current->filled_at();
+  const std::shared_ptr<ShardState> current = loaded_state();
+  return current == nullptr || current->filled_at() == LogIndex() ||
+         current->DurableIndex() >= current->filled_at();
 }
 
 Status Shard::CheckStoreWritable() const {
-  const std::shared_ptr<ShardState> current = state();
+  const std::shared_ptr<ShardState> current = loaded_state();
+  if (current == nullptr) return CorruptionStatus();
   return current->RecordIfCorrupt(current->database().BackgroundError());
 }
 
 void Shard::Declare(const DeclaredIndexes& declared) {
-  {
-    MutexLock lock(mutex_);
-    if (declared_ == declared) return;
-    state_->indexes.Declare(declared_.emplace(declared));
-  }
-  if (HasWorkForIndexer(*state())) indexer_.Start();
+  if (!loader_->Declare(declared)) return;
+  loader_->FindUnindexedChanges();
+  StartIndexing();
 }
 
-bool Shard::IsWarm() const { return HasAllDeclaredIndexes(*state()); }
+bool Shard::IsWarm() const {
+  const ShardLoader::Current now = loader_->current();
+  return now.has_indexes() ? HasAllDeclaredIndexes(*now.state) : !now.has_changes;
+}
 
 bool Shard::HasVectorsInMemory() const {
+  const std::shared_ptr<ShardState> current = loaded_state();
+  if (current == nullptr) return false;
   bool has_all = true;
-  ForEachServingDenseIndex(*state()->view(), [&](const DenseIndex& index) {
+  ForEachServingDenseIndex(*current->view(), [&](const DenseIndex& index) {
     has_all = has_all && index.vectors().HasVectorsInMemory();
   });
   return has_all;
 }
 
 uint64_t Shard::UnindexedVectorCount() const {
+  const std::shared_ptr<ShardState> current = loaded_state();
+  if (current == nullptr) return 0;
   uint64_t count = 0;
-  ForEachServingDenseIndex(*state()->view(), [&](const DenseIndex& index) {
+  ForEachServingDenseIndex(*current->view(), [&](const DenseIndex& index) {
     count = std::max(count, index.vectors().Stats().unindexed_vector_count);
   });
   return count;
 }
 
 double Shard::IndexingBacklog() const {
+  const std::shared_ptr<ShardState> current = loaded_state();
+  if (current == nullptr) return 0;
   double fraction = 0;
-  ForEachServingDenseIndex(*state()->view(), [&](const DenseIndex& index) {
+  ForEachServingDenseIndex(*current->view(), [&](const DenseIndex& index) {
     fraction =
         std::max(fraction, static_cast<double>(index.vectors().Stats().unindexed_vector_count) /
                                static_cast<double>(UnindexedCountMax(index.config(), options_)));
@@ -469,7 +572,8 @@ double Shard::IndexingBacklog() const {
 }
 
 bool Shard::DoIndexWork(size_t count_max) {
-  const std::shared_ptr<ShardState> current = state();
+  const std::shared_ptr<ShardState> current = loaded_state();
+  if (current == nullptr) return false;
   // No view is held meanwhile, because it would keep deleted data.
   const IndexSet::Members members = current->indexes.members();
   bool made_progress = false;
@@ -486,12 +590,19 @@ bool Shard::IsWaitingForBatch() {
 }
 
 void Shard::Tick() {
-  const std::shared_ptr<ShardState> current = state();
+  const ShardLoader::Current loaded = loader_->current();
+  const std::shared_ptr<ShardState>& current = loaded.state;
   const TimePoint now = environment_.runtime->Now();
   searches_.Update(now);
   writes_.Update(now);
+  if (loaded.has_changes) loads_.Start();
+  if (current == nullptr) {
+    store_checked_at_ = now;
+    return;
+  }
   if (!current->CorruptionStatus().ok() || !CheckOnStore(*current, now)) return;
   if (!IsFillDurable()) flushes_.Start();
+  if (!loaded.has_indexes()) return;
 
   const ReadViewPtr view = current->view();
   current->indexes.DropUnusedIndexes();
@@ -509,12 +620,10 @@ void Shard::Tick() {
   if (is_due) saves_.Start();
 
   const uint64_t count = view->state.hash.point_count;
+  if (!loader_->is_multitenant()) return;
   MutexLock lock(mutex_);
   const uint64_t before = point_count_of_quantiles_;
-  if (declared_.has_value() && declared_->is_multitenant &&
-      std::max(count, before) - std::min(count, before) > before / 16) {
-    quantiles_.Start();
-  }
+  if (std::max(count, before) - std::min(count, before) > before / 16) quantiles_.Start();
 }
 
 bool Shard::CheckOnStore(ShardState& state, TimePoint now) {
@@ -544,7 +653,7 @@ bool Shard::CheckOnStore(ShardState& state, TimePoint now) {
 
 StatusOr<StateHash> Shard::Verify(LogIndex marker_index,
                                   const std::function<Status()>& check_cancelled) const {
-  const std::shared_ptr<ShardState> current = state();
+  VECTRON_ASSIGN_OR_RETURN(const auto current, Load(Residency::kStoreOpen));
   const std::optional<StateHash> hash = current->HashAt(marker_index);
   if (!hash.has_value()) {
     return MakeError(Reason::kUnavailable,
@@ -555,14 +664,17 @@ StatusOr<StateHash> Shard::Verify(LogIndex marker_index,
 }
 
 Status Shard::VerifyFiles(const std::function<Status()>& check_cancelled) const {
-  return VerifyStoreFiles(*state(), check_cancelled);
+  VECTRON_ASSIGN_OR_RETURN(const auto current, Load(Residency::kStoreOpen));
+  return VerifyStoreFiles(*current, check_cancelled);
 }
 
 StatusOr<Shard::ScrubProgress> Shard::Scrub(uint64_t bytes_max) {
-  const std::shared_ptr<ShardState> current = state();
+  VECTRON_ASSIGN_OR_RETURN(const auto current, Load(Residency::kStoreOpen));
   VECTRON_RETURN_IF_ERROR(current->CorruptionStatus());
   MutexLock lock(current->scrub_mutex);
+  is_scrubbing_ = true;
   VECTRON_ASSIGN_OR_RETURN(const auto progress, current->scrub.Step(*current, bytes_max));
+  is_scrubbing_ = !progress.is_pass_complete;
   return ScrubProgress{progress.read_bytes, progress.is_pass_complete};
 }
 

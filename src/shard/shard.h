@@ -22,6 +22,7 @@
 #include "shard/rate_meter.h"
 #include "shard/read/expiry_scan.h"
 #include "shard/recovery/state_directory.h"
+#include "shard/residency.h"
 #include "shard/shard_options.h"
 #include "shard/store/garbage_stats.h"
 #include "shard/store/state_hash.h"
@@ -31,6 +32,7 @@
 namespace vectron::shard {
 
 class Applier;
+class ShardLoader;
 class ShardReader;
 class ShardState;
 
@@ -41,6 +43,9 @@ class ShardState;
 // This class only connects the parts, which are in the directories beside it: store/, apply/,
 // index/, read/ and recovery/. ShardState holds what they share.
 //
+// An idle shard can be unloaded. Every method still works: those that describe the shard use its
+// summary, and the others load what they need (shard_loader.h).
+//
 // If the store is found to be corrupt, the shard stops serving. All later calls fail with
 // CORRUPTION, even after a restart, until all files are intact again.
 //
@@ -48,8 +53,8 @@ class ShardState;
 // (consensus/state_machine.h). All other methods may be called from any thread.
 class Shard : public consensus::StateMachine {
  public:
-  // Opens the shard and loads its dense indexes. If it does not exist, creates it, unless
-  // `options.must_exist` is set. Errors:
+  // Opens the shard and loads its dense indexes, unless `options.opens_on_demand` puts that off. If
+  // it does not exist, creates it, unless `options.must_exist` is set. Errors:
   // - CORRUPTION: names the corrupt or missing file.
   // - INCOMPATIBLE_FORMAT: the shard was written by a newer version.
   // - UNAVAILABLE: the shard is already open.
@@ -82,7 +87,7 @@ class Shard : public consensus::StateMachine {
 
   // Calls `read` with a reader of the current view. If it needs an index that is behind or damaged,
   // waits for the index and calls it again, so it must not keep anything from a failed call.
-  // Returns UNAVAILABLE unless Serveable().
+  // Returns UNAVAILABLE unless Serveable(), and instead of waiting for a large shard to be loaded.
   Status Read(absl::FunctionRef<Status(ShardReader&)> read) const;
   // Each of these is one call of the ShardReader method of the same name.
   StatusOr<std::vector<ScoredRecord>> Search(const SearchQuery& query, const Select& select,
@@ -141,7 +146,7 @@ class Shard : public consensus::StateMachine {
 
   // Builds the indexes that are missing in the background, and drops those no longer declared.
   void Declare(const DeclaredIndexes& declared);
-  // Returns true if a read need not wait for a vector field's index or a declared one.
+  // Returns true if the indexes of the vector fields and the declared ones need not catch up.
   bool IsWarm() const;
   // Returns false if a search may have to read vectors from the store.
   bool HasVectorsInMemory() const;
@@ -156,6 +161,17 @@ class Shard : public consensus::StateMachine {
   bool DoIndexWork(size_t count_max);
   // Returns true if DoIndexWork should be put off briefly (see BatchWaitPolicy).
   bool IsWaitingForBatch();
+
+  // --- Memory ---
+
+  ShardUsage usage() const;
+  // Call before accepting a write of vectors, which it counts as a use. If the indexes are not
+  // loaded and would fill the memory, starts loading them and returns UNAVAILABLE. Otherwise the
+  // shard could outgrow the node unnoticed.
+  Status CheckIndexesFit();
+  // Saves the shard and frees all but its summary. Returns false if it is unloaded already, is in
+  // use, has failed, or has indexing to do. Calls must not overlap.
+  StatusOr<bool> Unload();
 
   // --- Maintenance ---
 
@@ -179,14 +195,15 @@ class Shard : public consensus::StateMachine {
   };
   StatusOr<ScrubProgress> Scrub(uint64_t bytes_max);
 
-  // For the classes in src/shard.
-  std::shared_ptr<ShardState> state() const;
+  // For the classes in src/shard. The shard stays loaded while they hold the state.
+  std::shared_ptr<ShardState> loaded_state() const;  // Null if it is unloaded.
+  StatusOr<std::shared_ptr<ShardState>> Load(Residency residency) const;
 
  private:
   Shard(ShardOptions options, ShardEnvironment environment, StateDirectory directory);
 
-  // Makes `state` the current one.
-  void Install(std::shared_ptr<ShardState> state);
+  // Starts loading the indexes if they have changes to catch up with, or else the indexer.
+  void StartIndexing() const;
   // Under critical memory pressure, frees deleted vectors before more entries are applied.
   void ReclaimMemory();
   // Frees the dense indexes without changing any files.
@@ -200,6 +217,8 @@ class Shard : public consensus::StateMachine {
 
   const ShardOptions options_;
   const ShardEnvironment environment_;
+  const std::unique_ptr<ShardLoader> loader_;
+  std::atomic<bool> is_scrubbing_{false};  // A pass has begun.
   mutable RateMeter searches_;
   RateMeter writes_;
   BatchWaitPolicy batch_wait_policy_;
@@ -214,8 +233,6 @@ class Shard : public consensus::StateMachine {
   LogIndex merged_as_of_;
 
   mutable Mutex mutex_;
-  std::shared_ptr<ShardState> state_ ABSL_GUARDED_BY(mutex_);
-  std::optional<DeclaredIndexes> declared_ ABSL_GUARDED_BY(mutex_);
   std::vector<uint64_t> hash_quantiles_ ABSL_GUARDED_BY(mutex_);
   uint64_t point_count_of_quantiles_ ABSL_GUARDED_BY(mutex_) = 0;
 
@@ -223,6 +240,7 @@ class Shard : public consensus::StateMachine {
   BackgroundRunner saves_;
   BackgroundRunner quantiles_;
   mutable BackgroundRunner indexer_;
+  mutable BackgroundRunner loads_;
 };
 
 }  // namespace vectron::shard

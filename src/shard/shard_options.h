@@ -3,6 +3,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <limits>
 #include <memory>
 #include <string>
@@ -33,6 +34,11 @@ struct ShardOptions {
   // Nonzero for the target of a resharding (model/resharding.h). A new shard is then filling, and
   // has applied its log up to this index.
   LogIndex start_index;
+  // Lets Close leave the shard unloaded, and Open keep it so until it is used (ADR 91).
+  bool opens_on_demand = false;
+  // A shard whose indexes take this much memory is *large*: they are loaded in the background, and
+  // only if they fit. Smaller ones are loaded by the read that needs them.
+  uint64_t large_index_bytes = 16 << 20;
 
   // Maximum time a search should spend scanning unindexed vectors. See IndexingBacklog.
   std::chrono::microseconds unindexed_scan_max{5000};
@@ -89,6 +95,10 @@ struct ShardEnvironment {
   MemoryLimit* memory = nullptr;               // Null means unlimited.
   std::shared_ptr<PageCache> pages = nullptr;  // Required.
   CacheBudget* cache_budget = nullptr;         // For vectors. Null means unlimited.
+  // Loads the indexes of large shards. If null, `background` is used.
+  ThreadPool* loads = nullptr;
+  // Unloads idle shards if memory is short, or would be with this many more bytes. May be null.
+  std::function<void(uint64_t bytes)> make_room = nullptr;
 };
 
 }  // namespace vectron::shard

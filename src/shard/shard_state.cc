@@ -135,11 +135,7 @@ Status ShardState::Commit(WriteStage* stage) {
   id_sets.Record(stage->id_set_changes(), state.applied());
   if (before->state.resharding.is_filling() && !state.resharding.is_filling())
     filled_at_ = state.applied().value();
-  {
-    MutexLock lock(mutex_);
-    for (const StateHash& hash : stage->recorded_hashes()) recorded_hashes_.push_back(hash);
-    while (recorded_hashes_.size() > kRecordedHashesMax) recorded_hashes_.pop_front();
-  }
+  RecordHashes(stage->recorded_hashes());
   Publish(before->store, state, live);
   return OkStatus();
 }
@@ -252,6 +248,17 @@ Status ShardState::CheckServeable(const ReadView& view) const {
       Reason::kUnavailable,
       fmt::format("this replica of shard {} has not yet received the shard from its leader",
                   shard_id().value()));
+}
+
+std::vector<StateHash> ShardState::RecordedHashes() const {
+  MutexLock lock(mutex_);
+  return {recorded_hashes_.begin(), recorded_hashes_.end()};
+}
+
+void ShardState::RecordHashes(std::span<const StateHash> hashes) {
+  MutexLock lock(mutex_);
+  recorded_hashes_.insert(recorded_hashes_.end(), hashes.begin(), hashes.end());
+  while (recorded_hashes_.size() > kRecordedHashesMax) recorded_hashes_.pop_front();
 }
 
 std::optional<StateHash> ShardState::HashAt(LogIndex marker_index) const {

@@ -5,7 +5,9 @@
 #include <deque>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
+#include <vector>
 
 #include "base/error.h"
 #include "base/mutex.h"
@@ -76,8 +78,10 @@ class ShardState {
   Status CheckServeable(const ReadView& view) const;
 
   // Returns the hash that was recorded at log index `marker_index` for a consistency check (see
-  // Shard::Verify). Only the most recent hashes since Open are kept.
+  // Shard::Verify). Only the most recent hashes are kept, and only in memory.
   std::optional<StateHash> HashAt(LogIndex marker_index) const;
+  std::vector<StateHash> RecordedHashes() const;
+  void RecordHashes(std::span<const StateHash> hashes);
   // The log index at which the target of a resharding got its last feed, or 0 if that was before
   // Open or is yet to come.
   LogIndex filled_at() const { return LogIndex(filled_at_.load()); }

@@ -15,6 +15,7 @@ vectron_library(vectron_worker
     salvage.cc
     scrubber.cc
     shard_lifecycle.cc
+    unloader.cc
     worker.cc
     worker_metrics.cc
     write_queue.cc

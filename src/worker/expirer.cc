@@ -58,6 +58,9 @@ shard::ExpiryCutoff Expirer::CutoffOf(const HostedShard& hosted, LogAges* ages) 
 bool Expirer::IsDue(const HostedShard& hosted, const std::optional<Finding>& last,
                     const shard::ExpiryCutoff& cutoff) const {
   if (cutoff.time_s == INT64_MIN && cutoff.index == LogIndex()) return false;
+  // A scan would load the shard.
+  const bool has_nothing_to_report = !last.has_value() || last->unreadable_time_count == 0;
+  if (has_nothing_to_report && hosted.shard->CurrentStateHash().point_count == 0) return false;
   if (last.has_value() && last->rule == hosted.expiry) {
     if (environment_.runtime->Now() < last->pause_end) return false;
     // With a field, a new point can expire at any time.

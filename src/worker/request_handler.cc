@@ -446,6 +446,7 @@ StatusOr<Duration> RequestHandler::Admit(const WriteOp& op, const HostedShard& h
   VECTRON_RETURN_IF_ERROR(environment_.admission->CheckDiskSpace(DiskSpaceUseOf(op)));
   VECTRON_RETURN_IF_ERROR(hosted.shard->CheckStoreWritable());
   if (CountPointsWithVectors(op) == 0) return Duration::zero();
+  VECTRON_RETURN_IF_ERROR(hosted.shard->CheckIndexesFit());
   return environment_.admission->ComputeWriteDelay(hosted.shard->IndexingBacklog(), deadline);
 }
 
@@ -635,9 +636,11 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   };
   bool is_small = IsSmall(request, *hosted->collection);
   const std::optional<LogIndex> read_index = TryGetReadIndex(*hosted, request);
-  // A search may have to wait for an index, and a count also collects the shard's statistics.
-  // Vectors are the bulk of the store, so reading them is likely to wait for the disk.
+  // Any read may have to load the shard. A search may also have to wait for an index, and a count
+  // collects the shard's statistics. Vectors are the bulk of the store, so reading them is likely
+  // to wait for the disk.
   const auto may_block = [&] {
+    if (hosted->shard->usage().residency != shard::Residency::kLoaded) return true;
     if constexpr (requires { request.select; }) {
       if (request.select.vectors) return true;
     }

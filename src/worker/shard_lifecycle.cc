@@ -332,9 +332,11 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
                         desired.info.epoch.version};
   options.is_joining = !is_initial_member;
   options.start_index = desired.info.start_index;
+  options.opens_on_demand = true;
   options.unindexed_scan_max = options_.unindexed_scan_max;
   if (const TestConfig* const test = ActiveTestConfig()) {
     options.checkpoint_interval = options.checkpoint_wait_max = test->checkpoint_interval;
+    options.large_index_bytes = test->large_index_bytes;
     options.checkpoint_changed_min = test->checkpoint_changed_min;
     options.checkpoint_changed_fraction = test->checkpoint_changed_fraction;
   }

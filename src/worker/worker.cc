@@ -26,6 +26,7 @@
 #include "worker/scrubber.h"
 #include "worker/shard_lifecycle.h"
 #include "worker/shard_table.h"
+#include "worker/unloader.h"
 #include "worker/worker_metrics.h"
 
 namespace vectron::worker {
@@ -37,6 +38,10 @@ constexpr std::chrono::seconds kMaintenancePeriod{1};
 constexpr std::chrono::milliseconds kMaintenancePeriodPerShard{10};
 
 int ThreadCountOrDefault(int count) { return count > 0 ? count : UsableCores(); }
+
+int LifecycleThreadCount(const WorkerOptions& options) {
+  return std::max(options.lifecycle_thread_count, UsableCores());
+}
 
 class WorkerImpl final : public Worker {
  public:
@@ -124,8 +129,10 @@ class WorkerImpl final : public Worker {
   ClusterTime time_{environment_.runtime, options_.saved_time};
   Compactor compactor_;
   Scrubber scrubber_;
-  ThreadPool background_;  // Runs flushes, checkpoints and scrubs.
-  ThreadPool foreground_;  // Builds and merges postings, at normal priority.
+  std::optional<Unloader> unloader_;  // Outlives the pools, whose tasks call it.
+  ThreadPool background_;             // Runs flushes, checkpoints and scrubs.
+  ThreadPool foreground_;             // Builds and merges postings, at normal priority.
+  ThreadPool loads_;                  // Loads the indexes of shards on demand.
   WorkerMetrics metrics_;
   RecallMonitor recall_{environment_.runtime, &table_, environment_.metrics,
                         options_.recall_cpu_percent};
@@ -179,6 +186,9 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
                                         .priority = ThreadPriority::kBackground}),
       foreground_(environment.runtime,
                   {.name = "postings", .thread_count = 1, .queue_length_max = 1 << 16}),
+      loads_(environment.runtime, {.name = "shard-load",
+                                   .thread_count = LifecycleThreadCount(options),
+                                   .queue_length_max = 1 << 16}),
       metrics_(environment.metrics),
       executor_(environment.runtime, {"search", ThreadCountOrDefault(options.search_concurrency),
                                       options.search_queue_max}),
@@ -196,10 +206,14 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
                                 .delayed_count_max = options.delayed_write_count_max,
                                 .delayed_bytes_max = options.delayed_write_bytes_max},
       &timers_, environment.runtime);
+  unloader_.emplace(Unloader::Environment{
+      environment.runtime, &table_, environment.memory, environment.cache_budget,
+      environment.metrics,
+      [this] { return admission_->CheckDiskSpace(DiskSpaceUse::kDeleteData).ok(); }});
   lifecycle_ = std::make_shared<ShardLifecycle>(
       ShardLifecycle::Options{.node = options.node,
                               .dir = options.dir,
-                              .thread_count = options.lifecycle_thread_count,
+                              .thread_count = LifecycleThreadCount(options),
                               .unindexed_scan_max = options.unindexed_scan_max,
                               .quarantine_dir = options.quarantine_dir},
       ShardLifecycle::Environment{
@@ -207,7 +221,8 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
           &timers_,
           &table_,
           {environment.runtime, resources_, &background_, &foreground_, environment.memory, pages_,
-           environment.cache_budget},
+           environment.cache_budget, &loads_,
+           [this](uint64_t bytes) { unloader_->MakeRoom(bytes); }},
           [this] { return admission_->CheckDiskSpace(DiskSpaceUse::kAddData); }});
   link_ = std::make_shared<ClusterLink>(
       ClusterLink::Options{IdentityOf(options), options.heartbeat_interval, options.poll_interval},
@@ -354,12 +369,13 @@ void WorkerImpl::MaintainShards() {
     if (!error.ok()) lifecycle_->Fail(hosted->info.id, error);
   }
   compactor_.Tick();
-  metrics_.Update(
-      {table_, *lifecycle_, executor_, *admission_, scrubber_, *environment_.host, *resources_});
+  metrics_.Update({table_, *lifecycle_, executor_, *admission_, scrubber_, *environment_.host,
+                   *resources_, *pages_});
 }
 
 void WorkerImpl::Shutdown(Deadline deadline, ShardLifecycle::StopMode mode) {
   if (stopped_.exchange(true)) return;
+  unloader_->Stop();
   compactor_.Stop();
   transfers_->Stop();
   resharder_.Stop();

@@ -93,6 +93,9 @@ void WorkerMetrics::Update(const Sources& sources) {
            static_cast<double>(counts.failed));
   SetGauge("vectron_worker_shards_destroying", "Shard replicas that are being destroyed",
            static_cast<double>(counts.destroying));
+  SetGauge("vectron_index_cache_bytes",
+           "Memory used by the cache of ids and of payload, text and sparse indexes, in bytes",
+           static_cast<double>(sources.pages.memory_bytes()));
   UpdateShards(sources);
   UpdateScrub(sources.scrubber);
   UpdateStorage(sources.resources);
@@ -100,8 +103,8 @@ void WorkerMetrics::Update(const Sources& sources) {
 
 void WorkerMetrics::UpdateShards(const Sources& sources) {
   double serving = 0, indexing_payloads = 0, leading = 0, apply_lag = 0, log_entries = 0;
-  double points = 0, indexed = 0, unindexed = 0, index_bytes = 0;
-  double disk = 0, blob = 0, garbage = 0, memtable = 0, compaction = 0;
+  double points = 0, indexed = 0, unindexed = 0, index_bytes = 0, unloaded = 0;
+  double disk = 0, blob = 0, garbage = 0, memtable = 0, compaction = 0, table_readers = 0;
   for (const HostedShardPtr& hosted : sources.table.All()) {
     ++serving;
     indexing_payloads += hosted->shard->IsWarm() ? 0 : 1;
@@ -115,15 +118,21 @@ void WorkerMetrics::UpdateShards(const Sources& sources) {
     points += static_cast<double>(stats.point_count);
     indexed += static_cast<double>(stats.indexed_vector_count);
     unindexed += static_cast<double>(stats.unindexed_vector_count);
-    index_bytes += static_cast<double>(stats.index_bytes);
+    const shard::Residency residency = hosted->shard->usage().residency;
+    unloaded += residency == shard::Residency::kUnloaded ? 1 : 0;
+    if (residency == shard::Residency::kLoaded)
+      index_bytes += static_cast<double>(stats.index_bytes);
     const storage::DatabaseStats store = hosted->shard->StoreStats();
     disk += static_cast<double>(store.disk_bytes);
     blob += static_cast<double>(store.blob_bytes);
     garbage += static_cast<double>(store.blob_garbage_bytes);
     memtable += static_cast<double>(store.memtable_bytes);
+    table_readers += static_cast<double>(store.table_reader_bytes);
     compaction += static_cast<double>(store.pending_compaction_bytes);
   }
   SetGauge("vectron_worker_shards_serving", "Shard replicas that are serving", serving);
+  SetGauge("vectron_worker_shards_unloaded",
+           "Serving shard replicas that are not in memory until their next use", unloaded);
   SetGauge("vectron_worker_shards_indexing_payloads",
            "Shard replicas whose payload indexes are being built", indexing_payloads);
   SetGauge("vectron_worker_shards_leading",
@@ -135,13 +144,16 @@ void WorkerMetrics::UpdateShards(const Sources& sources) {
   SetGauge("vectron_indexed_vectors", "Vectors indexed in the HNSW graphs", indexed);
   SetGauge("vectron_unindexed_vectors", "Unindexed vectors, which searches scan exhaustively",
            unindexed);
-  SetGauge("vectron_index_bytes", "Memory used by vector and payload indexes, in bytes",
-           index_bytes);
+  SetGauge("vectron_index_bytes",
+           "Memory used by the indexes of loaded shards, including vectron_index_cache_bytes",
+           index_bytes + static_cast<double>(sources.pages.memory_bytes()));
   SetGauge("vectron_store_disk_bytes", "Size of the shards' RocksDB files, in bytes", disk);
   SetGauge("vectron_store_blob_bytes", "Size of the shards' RocksDB blob files, in bytes", blob);
   SetGauge("vectron_store_blob_garbage_bytes", "Obsolete data in RocksDB blob files, in bytes",
            garbage);
   SetGauge("vectron_store_memtable_bytes", "Memory used by RocksDB memtables, in bytes", memtable);
+  SetGauge("vectron_store_table_reader_bytes",
+           "Memory used by open RocksDB files outside the block cache, in bytes", table_readers);
   SetGauge("vectron_store_compaction_pending_bytes",
            "Estimated bytes that pending RocksDB compactions must rewrite", compaction);
 }

@@ -46,6 +46,7 @@ class WorkerMetrics {
     const Scrubber& scrubber;
     const consensus::Host& host;
     const storage::SharedResources& resources;
+    const shard::PageCache& pages;
   };
   // Refreshes the metrics from `sources`. Call about once a second, from one thread.
   void Update(const Sources& sources);

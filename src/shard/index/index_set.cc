@@ -39,6 +39,13 @@ std::vector<IndexDefinition> DefinitionsOf(const DeclaredIndexes& declared, cons
 
 }  // namespace
 
+std::string KeyOfIndexes(const DeclaredIndexes& declared, const Schema& schema) {
+  internal::SavedIndexes indexes;
+  for (const IndexDefinition& definition : DefinitionsOf(declared, schema))
+    *indexes.add_indexes()->mutable_definition() = definition;
+  return indexes.SerializeAsString();
+}
+
 Status IndexSet::Open(const Schema& schema, Number end) {
   VECTRON_ASSIGN_OR_RETURN(const std::vector<SavedIndex> manifest, context_->directory.Open(end));
   std::vector<Member> members;

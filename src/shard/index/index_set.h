@@ -82,4 +82,7 @@ class IndexSet {
   TimePoint use_counted_since_ ABSL_GUARDED_BY(mutex_) = context_->environment.runtime->Now();
 };
 
+// Returns a string that is the same for two shards only if they need the same indexes.
+std::string KeyOfIndexes(const DeclaredIndexes& declared, const Schema& schema);
+
 }  // namespace vectron::shard

@@ -44,6 +44,24 @@ void ForEachServingDenseIndex(const ReadView& view, absl::FunctionRef<void(Dense
   }
 }
 
+uint64_t IndexBytesOf(const ShardState& state) {
+  const IndexSet::Members members = state.indexes.members();
+  const ReadViewPtr view = state.view();
+  uint64_t bytes = view->live->memory_bytes() + state.id_sets.memory_bytes();
+  for (const IndexSet::Member& member : *members) {
+    const Index& index = *member.index;
+    uint64_t expected_bytes = 0;
+    if (!index.is_current && member.role == IndexSet::Role::kServing &&
+        index.definition().kind() == IndexDefinition::DENSE) {
+      const uint64_t count = view->state.totals.vector_counts[index.definition().field_number()];
+      expected_bytes = std::max(static_cast<const DenseIndex&>(index).EstimateMemoryBytes(count),
+                                index.disk_bytes());
+    }
+    bytes += std::max(index.memory_bytes(), expected_bytes);
+  }
+  return bytes;
+}
+
 ShardStats StatsOf(const ShardState& state) {
   const IndexSet::Members members = state.indexes.members();
   const ReadViewPtr view = state.view();
@@ -52,8 +70,7 @@ ShardStats StatsOf(const ShardState& state) {
   stats.applied = view->applied();
   stats.point_count = view->state.hash.point_count;
   stats.vector_bytes = totals.vector_bytes;
-  stats.index_bytes =
-      state.indexes.memory_bytes() + view->live->memory_bytes() + state.id_sets.memory_bytes();
+  stats.index_bytes = IndexBytesOf(state);
   stats.store_bytes = state.database().Stats().disk_bytes;
   std::array<uint64_t, kVectorFieldsMax> unindexed{};
   for (const IndexSet::Member& member : *members) {

@@ -12,6 +12,8 @@ namespace vectron::shard {
 void ForEachDenseIndex(const ReadView& view, absl::FunctionRef<void(DenseIndex&)> visit);
 void ForEachServingDenseIndex(const ReadView& view, absl::FunctionRef<void(DenseIndex&)> visit);
 
+// Returns the memory that the indexes take, or will take once the serving ones are loaded.
+uint64_t IndexBytesOf(const ShardState& state);
 // Returns all but the rates.
 ShardStats StatsOf(const ShardState& state);
 // See Shard::IsWarm.

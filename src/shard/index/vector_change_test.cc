@@ -62,7 +62,7 @@ class VectorChangeTest : public ShardFixture {
     return hits.ok() ? static_cast<int>(hits->size()) : -1;
   }
   void ExpectHashIsValid() const {
-    EXPECT_EQ(VerifyContents(*shard_->state(), [] { return OkStatus(); }), OkStatus());
+    EXPECT_EQ(VerifyContents(*shard_->loaded_state(), [] { return OkStatus(); }), OkStatus());
   }
 
   std::vector<VectorConfig> desired_;

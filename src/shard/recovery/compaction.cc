@@ -22,13 +22,13 @@ constexpr std::chrono::milliseconds kCompactionPollPeriod{5};
 }  // namespace
 
 Compaction::Compaction(Shard* shard, std::atomic<bool>* cancelled)
-    : state_(shard->state()),
-      runtime_(*state_->indexes.context().environment.runtime),
-      cancelled_(cancelled) {}
+    : shard_(*shard), cancelled_(cancelled) {}
 
 Status Compaction::Run() {
+  VECTRON_ASSIGN_OR_RETURN(state_, shard_.Load(Residency::kStoreOpen));
   VECTRON_RETURN_IF_ERROR(Begin());
-  Status status = garbage_.empty() ? OkStatus() : PurgeIndexes();
+  Status status = garbage_.empty() ? OkStatus() : shard_.Load(Residency::kLoaded).status();
+  if (status.ok() && !garbage_.empty()) status = PurgeIndexes();
   // Purge the store even if that failed, because it may free enough disk space for the next try.
   VECTRON_RETURN_IF_ERROR(CheckActive());
   status.Update(state_->database().Flush());
@@ -79,7 +79,7 @@ Status Compaction::RemoveDeletedVectors(DenseIndex& index) {
   }
   while (!index.vectors().PurgeDeleted(*snapshot)) {
     VECTRON_RETURN_IF_ERROR(CheckActive());
-    if (!index.DoBackgroundWork(kRelocationBatchSize)) runtime_.SleepFor(kCompactionPollPeriod);
+    if (!index.DoBackgroundWork(kRelocationBatchSize)) Pause();
   }
   return OkStatus();
 }
@@ -165,12 +165,16 @@ Status Compaction::CheckActive() const {
   return *cancelled_ ? MakeError(Reason::kCancelled, "the compaction was cancelled") : OkStatus();
 }
 
+void Compaction::Pause() const {
+  state_->indexes.context().environment.runtime->SleepFor(kCompactionPollPeriod);
+}
+
 Status Compaction::WaitUntil(const std::function<StatusOr<bool>()>& condition) {
   while (true) {
     VECTRON_ASSIGN_OR_RETURN(const bool is_satisfied, condition());
     if (is_satisfied) return OkStatus();
     VECTRON_RETURN_IF_ERROR(CheckActive());
-    runtime_.SleepFor(kCompactionPollPeriod);
+    Pause();
   }
 }
 

@@ -50,9 +50,10 @@ class Compaction {
   Status ForgetDeletedIndexFiles();
   Status CheckActive() const;
   Status WaitUntil(const std::function<StatusOr<bool>()>& condition);
+  void Pause() const;
 
-  const std::shared_ptr<ShardState> state_;
-  Runtime& runtime_;
+  Shard& shard_;
+  std::shared_ptr<ShardState> state_;  // Set by Run.
   std::atomic<bool>* const cancelled_;
   std::vector<std::string> old_index_files_;
   // Captured by Begin.

@@ -8,6 +8,7 @@
 
 #include "base/atomic_file.h"
 #include "base/logging.h"
+#include "shard/index/index_stats.h"
 #include "shard/index/indexer.h"
 #include "storage/file_scrub.h"
 #include "storage/files.h"
@@ -48,7 +49,7 @@ StatusOr<StateHash> WriteSnapshot(ShardState& state, const std::string& dir, Sna
   }
   VECTRON_RETURN_IF_ERROR(CopyIndexes(std::move(indexes), IndexDirOf(dir)));
   VECTRON_RETURN_IF_ERROR(
-      WriteFileAtomically(dir + kIndexBytesFile, std::to_string(state.indexes.memory_bytes())));
+      WriteFileAtomically(dir + kIndexBytesFile, std::to_string(IndexBytesOf(state))));
   return hash;
 }
 

@@ -23,8 +23,7 @@ class StateDirectory {
   StatusOr<std::string> PrepareNext() const;
   // Makes the next state current.
   Status SwitchToNext();
-  // Removes directories left by interrupted restores. Call only while the database in current() is
-  // open, because the database's file lock guarantees that no other process is using the shard.
+  // Removes directories left by interrupted restores. No other process may be using the shard.
   Status RemoveStaleStates() const;
 
  private:

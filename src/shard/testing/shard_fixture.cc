@@ -363,7 +363,7 @@ void ShardFixture::ExpectEqualToModel(const Shard& shard) const {
         << record.id.ToString();
     ++expected;
   }
-  EXPECT_EQ(VerifyContents(*shard.state(), [] { return OkStatus(); }), OkStatus());
+  EXPECT_EQ(VerifyContents(*shard.loaded_state(), [] { return OkStatus(); }), OkStatus());
 
   // Check the index: an exact search must find the same points at the right distances.
   SearchQuery query;

@@ -1,0 +1,353 @@
+#include "shard/shard_loader.h"
+
+#include <absl/cleanup/cleanup.h>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "base/budget.h"
+#include "base/coverage_mark.h"
+#include "base/logging.h"
+#include "shard/apply/write_stage.h"
+#include "shard/index/index_stats.h"
+#include "shard/index/indexer.h"
+#include "storage/file_scrub.h"
+
+namespace vectron::shard {
+namespace {
+
+constexpr std::chrono::milliseconds kLoaderPollPeriod{1};
+// Monitoring holds a state for microseconds at a time, so Unload waits a little for its end.
+constexpr int kUnloadAttemptsMax = 10;
+
+// Brings the serving dense indexes up to date.
+Status LoadDenseIndexes(ShardState& state) {
+  const Schema schema = state.view()->schema();
+  std::vector<std::string> keys;
+  for (size_t field_number = 0; field_number < schema.size(); ++field_number) {
+    if (!schema.vector(field_number).is_sparse())
+      keys.push_back(FieldIndex(schema, field_number).SerializeAsString());
+  }
+  const Status loaded = CatchUp(state, keys);
+  // RocksDB's error for a corrupt vector does not name the file, but the verification's does.
+  if (ReasonOf(loaded) == Reason::kCorruption)
+    VECTRON_RETURN_IF_ERROR(storage::VerifyFiles(state.database()));
+  return loaded;
+}
+
+int64_t MillisecondsOf(Duration duration) { return duration / std::chrono::milliseconds(1); }
+
+}  // namespace
+
+void ShardLoader::MakeRoom(uint64_t bytes) const {
+  if (environment_.make_room) environment_.make_room(bytes);
+}
+
+Status ShardLoader::Open(const std::string& path, ShardState::Mode mode) {
+  std::optional<SavedSummary> saved = options_.opens_on_demand ? ReadSummary(path) : std::nullopt;
+  std::shared_ptr<ShardState> state;
+  if (!saved.has_value() || !saved->is_current) MakeRoom(0);
+  if (!saved.has_value()) {
+    VECTRON_ASSIGN_OR_RETURN(state, OpenWithIndexes(path, mode));
+    VECTRON_RETURN_IF_ERROR(RemoveSummary(path));
+    Install(std::move(state));
+    return OkStatus();
+  }
+  if (saved->is_current) {
+    CoverageMark("shard_started_unloaded");
+  } else {
+    VECTRON_ASSIGN_OR_RETURN(state, ShardState::Open(path, mode, options_, environment_));
+  }
+  {
+    MutexLock lock(mutex_);
+    path_ = path;
+    current_ = {std::move(state), std::make_shared<const ShardSummary>(std::move(saved->summary))};
+    Touch(User::kBackground);
+  }
+  FindUnindexedChanges();
+  return OkStatus();
+}
+
+StatusOr<std::shared_ptr<ShardState>> ShardLoader::OpenWithIndexes(const std::string& path,
+                                                                   ShardState::Mode mode) const {
+  const TimePoint begin = environment_.runtime->Now();
+  VECTRON_ASSIGN_OR_RETURN(auto state, ShardState::Open(path, mode, options_, environment_));
+  const TimePoint opened = environment_.runtime->Now();
+  VECTRON_RETURN_IF_ERROR(LoadDenseIndexes(*state));
+  if (mode == ShardState::Mode::kCreate) return state;
+  const TimePoint end = environment_.runtime->Now();
+  VECTRON_LOG_INFO("shard {} with {} points is ready after {} ms: store {} ms, index {} ms",
+                   options_.shard.value(), state->view()->state.hash.point_count,
+                   MillisecondsOf(end - begin), MillisecondsOf(opened - begin),
+                   MillisecondsOf(end - opened));
+  return state;
+}
+
+void ShardLoader::Install(std::shared_ptr<ShardState> state) {
+  {
+    MutexLock lock(mutex_);
+    path_ = state->path();
+    SetState(state);
+    current_ = {current_.state, nullptr};
+    index_load_status_ = OkStatus();
+    Touch(User::kClient);
+  }
+  if (state != nullptr) state->MarkReplaced();
+}
+
+// Leaves the previous state in `state`.
+void ShardLoader::SetState(std::shared_ptr<ShardState>& state) {
+  if (declared_ != nullptr) state->indexes.Declare(*declared_);
+  current_.state.swap(state);
+}
+
+ShardLoader::Current ShardLoader::current() const {
+  MutexLock lock(mutex_);
+  return current_;
+}
+
+void ShardLoader::Touch(User user) {
+  ++access_count_;
+  usage_.accessed_at = environment_.runtime->Now();
+  if (user != User::kClient) return;
+  usage_.used_at = usage_.accessed_at;
+  usage_.is_used = true;
+}
+
+void ShardLoader::MarkUsed() {
+  MutexLock lock(mutex_);
+  Touch(User::kClient);
+}
+
+ShardUsage ShardLoader::usage() const {
+  MutexLock lock(mutex_);
+  ShardUsage usage = usage_;
+  if (current_.state != nullptr)
+    usage.residency = current_.has_indexes() ? Residency::kLoaded : Residency::kStoreOpen;
+  return usage;
+}
+
+StatusOr<ShardLoader::Current> ShardLoader::OpenStore(User user) {
+  {
+    MutexLock lock(mutex_);
+    Touch(user);
+    if (current_.state != nullptr) return current_;
+    VECTRON_RETURN_IF_ERROR(failure_);
+  }
+  MakeRoom(0);
+  MutexLock load_lock(load_mutex_);
+  Current unloaded;
+  std::string path;
+  {
+    MutexLock lock(mutex_);
+    if (current_.state != nullptr) return current_;
+    VECTRON_RETURN_IF_ERROR(failure_);
+    unloaded = current_;
+    path = path_;
+  }
+  StatusOr<std::shared_ptr<ShardState>> state = Reopen(path, *unloaded.summary);
+  MutexLock lock(mutex_);
+  if (state.ok()) {
+    SetState(*state);
+    Touch(user);
+    return current_;
+  }
+  const Status status = Annotate(state.status(), fmt::format("shard {}", options_.shard.value()));
+  const Reason reason = ReasonOf(status);
+  if (reason == Reason::kDiskFull || reason == Reason::kOverloaded) return status;
+  const bool is_permanent = reason == Reason::kCorruption || reason == Reason::kIncompatibleFormat;
+  // The next start must not trust the summary, and report the shard as intact.
+  RemoveSummary(path).IgnoreError();
+  return failure_ =
+             is_permanent ? status : MakeError(Reason::kUnavailable, std::string(status.message()));
+}
+
+StatusOr<std::shared_ptr<ShardState>> ShardLoader::Reopen(const std::string& path,
+                                                          const ShardSummary& summary) const {
+  // The state outlives the request that happens to need it first.
+  const BudgetScope unlimited(nullptr);
+  VECTRON_ASSIGN_OR_RETURN(auto state,
+                           ShardState::Open(path, ShardState::Mode::kOpen, options_, environment_));
+  state->RecordHashes(summary.recorded_hashes);
+  MutexLock lock(state->apply_mutex);
+  const ReadViewPtr view = state->view();
+  if (view->applied() != summary.durable) {
+    return MakeError(Reason::kUnavailable,
+                     fmt::format("{} is at log index {}, but was unloaded at {}", path,
+                                 view->applied().value(), summary.durable.value()));
+  }
+  if (summary.state.applied() == summary.durable) return state;
+  WriteStage stage(*view->store, view->state);
+  stage.SetApplied(summary.state.applied());
+  VECTRON_RETURN_IF_ERROR(state->Commit(&stage));
+  return state;
+}
+
+bool ShardLoader::SkipEmptyEntries(std::span<const consensus::CommittedEntry> entries) {
+  const auto is_empty = [](const consensus::CommittedEntry& entry) {
+    return entry.command.empty();
+  };
+  if (entries.empty() || !std::all_of(entries.begin(), entries.end(), is_empty)) return false;
+  MutexLock load_lock(load_mutex_);
+  MutexLock lock(mutex_);
+  if (current_.state != nullptr || !failure_.ok()) return false;
+  auto summary = std::make_shared<ShardSummary>(*current_.summary);
+  summary->state.hash.index = std::max(summary->state.applied(), entries.back().index);
+  current_.summary = std::move(summary);
+  CoverageMark("election_while_unloaded");
+  return true;
+}
+
+Status ShardLoader::LoadIndexes(const Current& loaded) {
+  if (loaded.has_indexes()) return OkStatus();
+  while (is_loading_indexes_.exchange(true)) {
+    VECTRON_RETURN_IF_ERROR(CheckBudget());
+    environment_.runtime->SleepFor(kLoaderPollPeriod);
+  }
+  const absl::Cleanup release = [this] { is_loading_indexes_ = false; };
+  if (current().has_indexes()) return OkStatus();
+  const Status status = ReserveAndLoad(loaded);
+  // From now on, a start after a crash loads the shard before it serves.
+  if (status.ok()) RemoveSummary(loaded.state->path()).IgnoreError();
+  MutexLock lock(mutex_);
+  if (current_.state != loaded.state) return status;  // A snapshot has replaced it.
+  if (status.ok()) current_ = {loaded.state, nullptr};
+  if (ReasonOf(status) == Reason::kCorruption) failure_ = status;
+  return index_load_status_ = status;
+}
+
+Status ShardLoader::ReserveAndLoad(const Current& loaded) const {
+  ShardState& state = *loaded.state;
+  const uint64_t bytes = std::max(loaded.summary->stats.index_bytes, IndexBytesOf(state));
+  if (bytes < options_.large_index_bytes) return LoadDenseIndexes(state);
+  const TimePoint begin = environment_.runtime->Now();
+  MemoryLimit* const memory = environment_.memory;
+  MakeRoom(bytes);
+  // An earlier attempt may have loaded a part.
+  const uint64_t missing_bytes = bytes - std::min(bytes, state.indexes.memory_bytes());
+  if (memory != nullptr) VECTRON_RETURN_IF_ERROR(memory->Reserve(missing_bytes));
+  const Status status = LoadDenseIndexes(state);
+  if (memory != nullptr) memory->Unreserve(missing_bytes);
+  VECTRON_RETURN_IF_ERROR(status);
+  VECTRON_LOG_INFO("shard {}: loaded its indexes in {} ms", options_.shard.value(),
+                   MillisecondsOf(environment_.runtime->Now() - begin));
+  return OkStatus();
+}
+
+bool ShardLoader::Declare(const DeclaredIndexes& declared) {
+  MutexLock lock(mutex_);
+  if (declared_ != nullptr && *declared_ == declared) return false;
+  declared_ = std::make_shared<const DeclaredIndexes>(declared);
+  ++access_count_;
+  if (current_.state != nullptr) current_.state->indexes.Declare(declared);
+  return true;
+}
+
+bool ShardLoader::is_multitenant() const {
+  MutexLock lock(mutex_);
+  return declared_ != nullptr && declared_->is_multitenant;
+}
+
+std::optional<std::string> ShardLoader::DeclaredKey(const ShardDescriptor& descriptor) const {
+  std::shared_ptr<const DeclaredIndexes> declared;
+  {
+    MutexLock lock(mutex_);
+    declared = declared_;
+  }
+  if (declared == nullptr) return std::nullopt;
+  return KeyOfIndexes(*declared, Schema(descriptor.vectors, descriptor.field_states));
+}
+
+void ShardLoader::FindUnindexedChanges() {
+  const Current now = current();
+  if (now.has_indexes()) return;
+  const ShardSummary& summary = *now.summary;
+  const ReadViewPtr view = now.state != nullptr ? now.state->view() : nullptr;
+  const StoreState& state = view != nullptr ? view->state : summary.state;
+  const ShardDescriptorPtr& descriptor =
+      view != nullptr ? view->store->descriptor() : summary.descriptor;
+  if (state.totals.next_number != summary.state.totals.next_number ||
+      state.hash.point_count != summary.state.hash.point_count || descriptor == nullptr ||
+      DeclaredKey(*descriptor).value_or(summary.indexes_key) != summary.indexes_key) {
+    MutexLock lock(mutex_);
+    current_.has_changes = !current_.has_indexes();
+  }
+}
+
+bool ShardLoader::HasWork(const Current& loaded) {
+  const ShardState& state = *loaded.state;
+  if (!state.CheckServeable(*state.view()).ok() || !state.database().BackgroundError().ok())
+    return true;
+  if (!loaded.has_indexes()) return loaded.has_changes;
+  return HasWorkForIndexer(state) || StatsOf(state).unindexed_vector_count > 0;
+}
+
+StatusOr<bool> ShardLoader::Unload(std::vector<uint64_t> hash_quantiles) {
+  Current loaded;
+  uint64_t access_count = 0;
+  {
+    MutexLock lock(mutex_);
+    loaded = current_;
+    access_count = access_count_;
+  }
+  if (loaded.state == nullptr || HasWork(loaded)) return false;
+  // The shard serves until the state is taken away below.
+  VECTRON_RETURN_IF_ERROR(SaveIndexes(*loaded.state, SaveRule::kIfWorthwhile));
+  ReadViewPtr view = loaded.state->view();
+  VECTRON_RETURN_IF_ERROR(loaded.state->database().Flush());
+  const auto summary = std::make_shared<ShardSummary>();
+  summary->descriptor = view->store->descriptor();
+  summary->state = view->state;
+  summary->durable = view->applied();
+  summary->stats = loaded.has_indexes() ? StatsOf(*loaded.state) : loaded.summary->stats;
+  const storage::DatabaseStats store = loaded.state->database().Stats();
+  summary->store = {store.disk_bytes, store.blob_bytes, store.blob_garbage_bytes};
+  summary->indexes_key = loaded.has_indexes() ? DeclaredKey(*summary->descriptor).value_or("")
+                                              : loaded.summary->indexes_key;
+  summary->hash_quantiles = std::move(hash_quantiles);
+  summary->recorded_hashes = loaded.state->RecordedHashes();
+  if (HasWork(loaded)) return false;
+
+  MutexLock load_lock(load_mutex_);
+  for (int attempt = 1;; ++attempt) {
+    {
+      MutexLock lock(mutex_);
+      if (access_count_ != access_count || attempt > kUnloadAttemptsMax) return false;
+      if (current_.state == loaded.state && loaded.state.use_count() == 2) {
+        // Whoever had the state when this call began may have changed it since.
+        if (loaded.state->view() != view || !loaded.state->CorruptionStatus().ok() ||
+            current_.summary != loaded.summary || current_.has_changes) {
+          return false;
+        }
+        current_ = {nullptr, summary};
+        usage_.is_used = false;
+        index_load_status_ = OkStatus();
+        break;
+      }
+    }
+    environment_.runtime->SleepFor(kLoaderPollPeriod);
+  }
+  const std::string path = loaded.state->path();
+  view.reset();
+  loaded.state.reset();
+  CoverageMark("shard_unloaded");
+  // Without it, the next start opens the store.
+  const Status saved = SaveSummary(*summary, path);
+  if (!saved.ok()) VECTRON_LOG_WARN("shard {}: {}", options_.shard.value(), saved.ToString());
+  return true;
+}
+
+Status ShardLoader::CorruptionStatus() const {
+  MutexLock lock(mutex_);
+  if (!failure_.ok() || current_.state == nullptr) return failure_;
+  return current_.state->CorruptionStatus();
+}
+
+Status ShardLoader::index_load_status() const {
+  MutexLock lock(mutex_);
+  return index_load_status_;
+}
+
+}  // namespace vectron::shard

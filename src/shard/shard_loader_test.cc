@@ -1,0 +1,240 @@
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <filesystem>
+#include <fstream>
+#include <thread>
+
+#include "base/testing/eventually.h"
+#include "shard/apply/command.h"
+#include "shard/recovery/compaction.h"
+#include "shard/testing/shard_fixture.h"
+
+namespace vectron::shard {
+namespace {
+
+class UnloadingTest : public ShardFixture {
+ protected:
+  static constexpr uint64_t kLimitBytes = 1 << 30;
+
+  UnloadingTest() { options_.opens_on_demand = true; }
+  // The shard uses memory_, so it must be destroyed first.
+  ~UnloadingTest() override { Kill(); }
+
+  void Open() {
+    ShardEnvironment environment = Environment();
+    environment.memory = &memory_;
+    environment.make_room = [this](uint64_t bytes) { wanted_bytes_ = bytes; };
+    Kill();
+    shard_ = Shard::Open(options_, environment).value();
+    shard_->Declare(declared_);
+  }
+  void Fill(uint64_t count = 300) {
+    for (const uint64_t end = next_id_ + count; next_id_ < end; ++next_id_)
+      ASSERT_TRUE(Upsert({MakePoint(PointId(next_id_), &random_)}).ok());
+  }
+  void Unload() {
+    ASSERT_TRUE(Eventually([&] {
+      shard_->DoIndexWork(1024);
+      return shard_->Unload().value();
+    }));
+  }
+  void OpenFillAndUnload() {
+    Open();
+    Fill();
+    Unload();
+  }
+  void ApplyEntry(std::string command) {
+    log_.push_back({{}, std::move(command)});
+    ASSERT_TRUE(ApplyLog(last().value(), last().value()).ok());
+  }
+  Status Search() const {
+    SearchQuery query;
+    query.vector.assign(8, 1);
+    query.k = 3;
+    return shard_->Search(query, {}).status();
+  }
+  Residency residency() const { return shard_->usage().residency; }
+
+  Random random_{1};
+  uint64_t next_id_ = 0;
+  DeclaredIndexes declared_;
+  std::atomic<uint64_t> wanted_bytes_{0};
+  std::atomic<uint64_t> used_bytes_{0};
+  MemoryLimit memory_{kLimitBytes, [this] { return used_bytes_.load(); }};
+};
+
+TEST_F(UnloadingTest, DescribesItselfWithoutLoadingEvenAfterARestart) {
+  Open();
+  Fill();
+  ASSERT_TRUE(Write(DeletePoints{{PointId(1)}}).ok());
+  ApplyEntry(EncodeFenceCommand({7, 9}, *shard_->descriptor(), nullptr));
+  IndexAllVectors();
+  const ShardStats before = shard_->Stats();
+  const StateHash hash = shard_->CurrentStateHash();
+  const GarbageStats garbage = shard_->garbage();
+  Unload();
+  for (int start = 0; start < 2; ++start, Open()) {
+    shard_->Tick();
+    const ShardStats stats = shard_->Stats();
+    EXPECT_EQ(stats.point_count, 299u);
+    EXPECT_EQ(stats.indexed_vector_count, before.indexed_vector_count);
+    EXPECT_EQ(stats.vector_bytes, before.vector_bytes);
+    EXPECT_GT(stats.index_bytes, before.index_bytes / 2);
+    EXPECT_GT(stats.store_bytes, stats.vector_bytes / 2);
+    EXPECT_EQ(shard_->CurrentStateHash(), hash);
+    EXPECT_EQ(shard_->DurableIndex(), last());
+    EXPECT_EQ(shard_->garbage(), garbage);
+    EXPECT_EQ(shard_->fence(), (Fence{7, 9}));
+    EXPECT_EQ(*shard_->descriptor(), options_.descriptor);
+    EXPECT_TRUE(shard_->IsWarm());
+    EXPECT_EQ(residency(), Residency::kUnloaded);
+  }
+  ExpectEqualToModel();
+  EXPECT_EQ(residency(), Residency::kLoaded);
+}
+
+TEST_F(UnloadingTest, ElectionsDoNotLoadItAndCountAsDurableOnlyOnceFlushed) {
+  OpenFillAndUnload();
+  const LogIndex durable = last();
+  ApplyEntry("");
+  EXPECT_EQ(residency(), Residency::kUnloaded);
+  EXPECT_EQ(shard_->AppliedIndex(), last());
+  EXPECT_EQ(shard_->DurableIndex(), durable);
+  MakeDurable();
+  Open();
+  EXPECT_EQ(shard_->AppliedIndex(), last());
+}
+
+TEST_F(UnloadingTest, BackgroundWorkOpensOnlyTheStoreAndIsNoUse) {
+  Open();
+  Fill();
+  ApplyEntry(EncodeDescriptorCommand(shard_->descriptor()));
+  Unload();
+  const ShardStats before = shard_->Stats();
+  EXPECT_TRUE(shard_->Verify(last(), [] { return OkStatus(); }).ok());
+  EXPECT_TRUE(shard_->ScanForExpired({}, {}, PointId()).ok());
+  EXPECT_EQ(shard_->ExportSnapshot(dir_.Join("backup"))->point_count, 300u);
+  ASSERT_FALSE(shard_->Scrub(1)->is_pass_complete);
+  EXPECT_FALSE(shard_->Unload().value());
+  while (!shard_->Scrub(1 << 20).value().is_pass_complete) shard_->Tick();
+  EXPECT_EQ(residency(), Residency::kStoreOpen);
+  EXPECT_FALSE(shard_->usage().is_used);
+  EXPECT_EQ(shard_->Stats().index_bytes, before.index_bytes);
+  EXPECT_EQ(shard_->Stats().unindexed_vector_count, 0u);
+  Unload();
+}
+
+TEST_F(UnloadingTest, OutdatedSummaryIsNotTrusted) {
+  OpenFillAndUnload();
+  used_bytes_ = kLimitBytes;
+  options_.large_index_bytes = 1;
+  Open();
+  Fill(5);  // The indexes do not fit, so the summary stays on disk.
+  MakeDurable();
+  Open();
+  EXPECT_EQ(shard_->AppliedIndex(), last());
+  EXPECT_EQ(shard_->Stats().point_count, 305u);
+  used_bytes_ = 0;
+  ASSERT_TRUE(Eventually([&] { return Search().ok(); }));
+  ExpectEqualToModel();
+}
+
+TEST_F(UnloadingTest, DamagedSummaryIsIgnored) {
+  OpenFillAndUnload();
+  std::ofstream(StateDir() + "/SUMMARY") << "damaged";
+  Open();
+  EXPECT_EQ(residency(), Residency::kLoaded);
+  ExpectEqualToModel();
+}
+
+TEST_F(UnloadingTest, StoreThatIsLostMeanwhileStopsTheShard) {
+  OpenFillAndUnload();
+  std::filesystem::remove(StateDir() + "/store/CURRENT");
+  EXPECT_EQ(ReasonOf(Search()), Reason::kCorruption);
+  EXPECT_EQ(ReasonOf(shard_->CorruptionStatus()), Reason::kCorruption);
+}
+
+TEST_F(UnloadingTest, BuildsAnIndexThatIsDeclaredMeanwhile) {
+  OpenFillAndUnload();
+  declared_.payload["n"] = {.type = PayloadType::kInteger};
+  Open();
+  ASSERT_TRUE(Eventually([&] { return shard_->IsWarm(); }));
+  EXPECT_EQ(residency(), Residency::kLoaded);
+  Unload();
+  Open();
+  EXPECT_TRUE(shard_->IsWarm());
+  EXPECT_EQ(residency(), Residency::kUnloaded);
+}
+
+TEST_F(UnloadingTest, CompactsItsGarbage) {
+  Open();
+  Fill();
+  ASSERT_TRUE(Write(DeletePoints{{PointId(1), PointId(2)}}).ok());
+  Unload();
+  std::atomic<bool> cancelled{false};
+  Compaction compaction(shard_.get(), &cancelled);
+  ASSERT_TRUE(compaction.Run().ok());
+  EXPECT_FALSE(shard_->Unload().value());
+  ASSERT_TRUE(compaction.Commit().ok());
+  EXPECT_TRUE(shard_->garbage().empty());
+  ExpectEqualToModel();
+}
+
+TEST_F(UnloadingTest, LargeShardDefersSearchesAndVectorsUntilItFits) {
+  options_.large_index_bytes = 1;
+  OpenFillAndUnload();
+  used_bytes_ = kLimitBytes;
+  ASSERT_TRUE(Eventually(
+      [&] { return Search().ToString().find("--memory-limit-bytes") != std::string::npos; }));
+  EXPECT_EQ(ReasonOf(Search()), Reason::kUnavailable);
+  EXPECT_GE(wanted_bytes_, shard_->Stats().index_bytes);
+  EXPECT_EQ(ReasonOf(shard_->CheckIndexesFit()), Reason::kUnavailable);
+  EXPECT_EQ(shard_->Get({{PointId(1)}}, {})->size(), 1u);
+  EXPECT_EQ(Write(DeletePoints{{PointId(1)}}).value(), 1u);
+  used_bytes_ = 0;
+  EXPECT_TRUE(shard_->CheckIndexesFit().ok());
+  ASSERT_TRUE(Eventually([&] { return Search().ok(); }));
+  ExpectEqualToModel();
+}
+
+TEST_F(UnloadingTest, OnlyALargeShardThatWasInUseIsLoadedAtTheNextStart) {
+  for (const bool is_large : {false, true}) {
+    options_.large_index_bytes = is_large ? 1 : UINT64_MAX;
+    Open();
+    Fill(10);
+    ASSERT_TRUE(Eventually([&] { return Search().ok() && shard_->IsWarm(); }));
+    IndexAllVectors();
+    ASSERT_TRUE(shard_->Close().ok());
+    Open();
+    EXPECT_EQ(residency(), is_large ? Residency::kLoaded : Residency::kUnloaded);
+  }
+}
+
+TEST_F(UnloadingTest, LosesNothingWhileItIsWrittenSearchedAndUnloadedAtOnce) {
+  Open();
+  std::atomic<bool> is_done{false};
+  std::atomic<int> unload_count{0};
+  std::thread unloader([&] {
+    while (!is_done) {
+      shard_->DoIndexWork(1024);
+      unload_count += shard_->Unload().value() ? 1 : 0;
+      EXPECT_TRUE(Search().ok());
+    }
+  });
+  while (unload_count < 10) {
+    Write(RandomWrite(&random_)).IgnoreError();
+    ApplyEntry("");
+    // Pauses of all lengths let a write arrive at every step of an unloading.
+    SystemRuntime().SleepFor(std::chrono::microseconds(1 << random_.Below(18)));
+  }
+  is_done = true;
+  unloader.join();
+  ExpectEqualToModel();
+  LosePower();
+  Start();
+  ExpectEqualToModel();
+}
+
+}  // namespace
+}  // namespace vectron::shard

@@ -1,0 +1,42 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/error.h"
+#include "model/data_ops.h"
+#include "shard/store/store.h"
+
+namespace vectron::shard {
+
+// All that a shard keeps in memory while it is unloaded (shard_loader.h).
+struct ShardSummary {
+  ShardDescriptorPtr descriptor;  // Not null.
+  StoreState state;               // Without `last_write` and the counts by vector field.
+  // The applied index of the store. Later entries, up to state.applied(), had no command.
+  LogIndex durable;
+  ShardStats stats;  // `index_bytes` is what loading the indexes will take.
+  storage::DatabaseStats store;
+  std::string indexes_key;  // See KeyOfIndexes. These indexes have all points.
+  std::vector<uint64_t> hash_quantiles;
+  std::vector<StateHash> recorded_hashes;  // See ShardState::HashAt. Not saved.
+};
+
+// A summary is saved in its state's directory, so that a start need not open the store. It lists
+// the state's files, which change whenever RocksDB is opened or flushed. So an outdated summary is
+// recognized however it came about, and so is a missing file.
+
+// The state in `path` must be closed.
+Status SaveSummary(const ShardSummary& summary, const std::string& path);
+Status RemoveSummary(const std::string& path);
+
+struct SavedSummary {
+  ShardSummary summary;
+  bool is_current = false;  // The files are as they were when it was saved.
+};
+// Returns nullopt if the summary is missing, unreadable or damaged.
+std::optional<SavedSummary> ReadSummary(const std::string& path);
+
+}  // namespace vectron::shard
