@@ -281,7 +281,12 @@ template <typename T>
 Callback<T> Session::WithDenialAudit(std::string subject, Callback<T> done) {
   return [self = shared_from_this(), subject = std::move(subject),
           done = std::move(done)](StatusOr<T> result) mutable {
-    if constexpr (requires { result->explanations; }) self->trace_.EndStage("merge");
+    if constexpr (requires { result->explanations; }) {
+      self->trace_.EndStage("merge");
+      if (result.ok() && !self->may_see_timings()) {
+        for (auto& explanation : result->explanations) explanation.search.phases_us.clear();
+      }
+    }
     self->RecordDenial(subject, result.status());
     if constexpr (requires { result->status; }) {
       if (result.ok()) self->RecordDenial(subject, result->status);

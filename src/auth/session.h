@@ -43,6 +43,9 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   ClientId client() const { return principal_.client; }
   // The tenant that the credential is bound to, if any.
   const std::optional<std::string>& tenant() const { return principal_.permissions.tenant; }
+  // A tenant gets none of the server's timings. They are more precise than its own measurements,
+  // and depend on the other tenants of its shards.
+  bool may_see_timings() const { return !tenant().has_value(); }
   const model::TenantLimits& tenant_limits() const { return principal_.tenant_limits; }
   // Marks the request as one that inspects, exports or deletes a tenant. The tenant's rate limits
   // then apply only to its own credentials, so that it cannot lock out an administrator.

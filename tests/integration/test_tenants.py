@@ -81,17 +81,9 @@ def shared(manager):
 
 
 def without_observables(value):
-    """Removes what SECURITY.md lists as observable: times, and the ids and log indexes of shards."""
+    """Removes what SECURITY.md lists as observable: the ids and log indexes of shards."""
     if isinstance(value, dict):
-        observable = (
-            "version",
-            "time",
-            "request_id",
-            "shard",
-            "phases_us",
-            "start_us",
-            "duration_us",
-        )
+        observable = ("version", "request_id", "shard")
         return {k: without_observables(item) for k, item in value.items() if k not in observable}
     return list(map(without_observables, value)) if isinstance(value, list | tuple) else value
 
@@ -270,6 +262,14 @@ def test_request_of_a_tenant_goes_to_one_shard(manager):
         len(collection.send("POST", "/points/query", NEAR | {"explain": True})[1]["explanations"])
         == 1
     )
+
+
+def test_only_a_credential_without_a_tenant_gets_timings(manager, shared):
+    body = WORDS | {"explain": True, "shard_key": "acme"}
+    _, own = shared.send("POST", "/points/query", body)
+    assert (own["time"], own["explanations"][0]["phases_us"], own.get("stages")) == (0, {}, None)
+    _, managed = manager.send("POST", f"{shared.path}/points/query", body)
+    assert managed["time"] > 0 and managed["explanations"][0]["phases_us"] and managed["stages"]
 
 
 def test_tenant_must_be_named_exactly_where_there_are_tenants(manager, shared):

@@ -68,7 +68,7 @@ class Rpc {
   void Finish(const Status& status) const {
     if constexpr (requires(Response message) { message.set_time(0); }) {
       const std::chrono::duration<double> elapsed = context_->grpc.runtime->Now() - started_at_;
-      response()->set_time(elapsed.count());
+      if (session()->may_see_timings()) response()->set_time(elapsed.count());
     }
     call_->Finish(net::ToGrpcStatus(status));
   }

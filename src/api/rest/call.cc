@@ -18,6 +18,11 @@ double Call::SecondsSinceReceived() const {
   return std::chrono::duration<double>(clock_->Now() - request().received_at).count();
 }
 
+double Call::ReportedSeconds() const {
+  const auto& session = request().session;
+  return session == nullptr || session->may_see_timings() ? SecondsSinceReceived() : 0;
+}
+
 void Call::Run(const MemoryCharge* result_memory, FairExecutor::Task step) {
   constexpr size_t kInlineBytesMax = 64 << 10;
   // Estimate the cost of encoding the result from the CPU work that the request has used so far.
@@ -56,12 +61,12 @@ void Call::RunOnCodecThread(FairExecutor::Task step) {
 }
 
 void Call::SendOk(std::string result, std::string_view extra) {
-  Send(MakeOkResponse(std::move(result), SecondsSinceReceived(), extra));
+  Send(MakeOkResponse(std::move(result), ReportedSeconds(), extra));
 }
 
 void Call::SendError(const Status& status, std::string_view result) {
   FinishTrace(status);
-  Send(MakeErrorResponse(status, request().id, SecondsSinceReceived(), result));
+  Send(MakeErrorResponse(status, request().id, ReportedSeconds(), result));
 }
 
 void Call::FinishTrace(const Status& outcome) {

@@ -68,6 +68,7 @@ class Call {
 
  private:
   double SecondsSinceReceived() const;
+  double ReportedSeconds() const;  // For the `time` of the response.
   void FinishTrace(const Status& outcome);
   void RunOnCodecThread(FairExecutor::Task step);
 

@@ -100,7 +100,7 @@ void WriteExplanations(const Call& call,
     json->End('}').End('}');
   }
   json->End(']');
-  WriteStages(call.session()->trace().Read(), json);
+  if (call.session()->may_see_timings()) WriteStages(call.session()->trace().Read(), json);
 }
 
 }  // namespace vectron::api::rest
