@@ -15,6 +15,7 @@
 #include "model/fence.h"
 #include "model/settings.h"
 #include "model/shard_file.h"
+#include "model/view_lease.h"
 
 namespace vectron::cluster {
 
@@ -43,6 +44,9 @@ struct ReadOptions {
   std::optional<uint64_t> work_max = {};
   std::optional<uint64_t> memory_bytes_max = {};
   std::string tenant = {};  // If not empty, the read sees only this tenant.
+  // See model/view_lease.h. With an index, the read uses that view or fails with ViewLostError.
+  std::optional<LogIndex> view_index = {};
+  ViewLease view_lease = ViewLease::kNone;
 };
 
 struct WriteRequest {
@@ -88,14 +92,11 @@ struct SearchRequest {
 };
 
 // Every read response has these fields:
-// - `read_index`: the result reflects all log entries up to this index.
-// - `seen_index`: the result reflects no entry after this index. Entries between the two indexes
-//   were applied during the read and may be visible.
+// - `seen_index`: the result reflects the log entries up to this index, and no others.
 // - `work_used`: the work units that the read consumed, which the gateway deducts from `work_max`.
 // - `times`: for the record of the client's request.
 struct SearchResponse {
-  LogIndex read_index;
-  LogIndex seen_index;
+  LogIndex seen_index = {};
   std::vector<std::vector<ScoredRecord>> results;  // One list per query, best first.
   // One per query, if any query requested an explanation.
   std::vector<SearchExplanation> explanations = {};
@@ -111,8 +112,7 @@ struct GetRequest {
 };
 
 struct GetResponse {
-  LogIndex read_index;
-  LogIndex seen_index;
+  LogIndex seen_index = {};
   std::vector<Record> records;  // The points that exist, in the order of `ids`.
   uint64_t work_used = 0;
   WorkerTimes times = {};
@@ -128,8 +128,7 @@ struct ScrollRequest {
 };
 
 struct ScrollResponse {
-  LogIndex read_index;
-  LogIndex seen_index;
+  LogIndex seen_index = {};
   ScrollPage page;
   uint64_t work_used = 0;
   WorkerTimes times = {};
@@ -145,8 +144,7 @@ struct CountRequest {
 };
 
 struct CountResponse {
-  LogIndex read_index;
-  LogIndex seen_index;
+  LogIndex seen_index = {};
   ShardStats stats;
   uint64_t work_used = 0;
   WorkerTimes times = {};
@@ -159,8 +157,7 @@ struct AggregationRequest {
 };
 
 struct AggregationResponse {
-  LogIndex read_index;
-  LogIndex seen_index;
+  LogIndex seen_index = {};
   AggregationResult aggregation;
   uint64_t work_used = 0;
   WorkerTimes times = {};

@@ -36,6 +36,7 @@ vectron_library(vectron_gateway
     routing.cc
     settings_change.cc
     shard_call.cc
+    shard_views.cc
     strict_mode.cc
     tenancy.cc
     text_embedding.cc

@@ -36,6 +36,7 @@ void ProbeShards(Core* core, const std::string& name, CachedMap cached,
   probe.deadline = FallbackDeadline(*core, options.deadline);
   probe.allow_partial = true;
   probe.catalog = snapshot;
+  probe.views = nullptr;
   probe.origin = RequestOptions::Origin::kInternalRead;
   probe.guard = nullptr;  // The probe returns no data.
   probe.tenants.clear();

@@ -8,6 +8,7 @@
 #include "gateway/catalog_snapshot.h"
 #include "gateway/core.h"
 #include "gateway/retry.h"
+#include "gateway/shard_views.h"
 
 // Confirms that a request's CatalogSnapshot (its copy of the collection metadata) is current. This
 // usually needs no extra work: shards reject requests that were routed with outdated metadata
@@ -36,6 +37,7 @@ void ConfirmOrRefreshMetadata(Core* core, const std::string& name, const Request
 // Runs all stages of a read with the same CatalogSnapshot, and repeats the read if that snapshot
 // turns out to be outdated. The snapshot is checked even if the read failed, because the outdated
 // metadata may have caused the failure, for example through a query limit that was since raised.
+// Also repeats the read if it has lost one of `options.views`.
 template <typename T>
 Task<T> ReadWithCheckedCatalog(Core* core, RequestOptions options,
                                absl::AnyInvocable<void(RequestOptions, Callback<T>)> attempt) {
@@ -43,6 +45,7 @@ Task<T> ReadWithCheckedCatalog(Core* core, RequestOptions options,
     StatusOr<T> result =
         co_await AwaitCall<T>([&](auto done) { attempt(options, std::move(done)); });
     const Status& status = result.status();
+    if (options.views != nullptr && options.views->RestartAfter(status)) continue;
     const bool is_final = absl::IsCancelled(status) || ReasonOf(status) == Reason::kRateLimited;
     for (bool is_replaced = false; !is_replaced;) {
       const std::optional<std::string> name = options.catalog->FindUnconfirmed();

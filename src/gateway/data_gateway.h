@@ -21,6 +21,7 @@
 namespace vectron::gateway {
 
 class CatalogSnapshot;
+class ShardViews;
 
 // Decides whether a request may use a collection. The gateway calls it whenever the request or one
 // of its stages (the internal reads that make up a query) resolves a collection name. The guard
@@ -75,6 +76,9 @@ struct RequestOptions {
   std::shared_ptr<Budget> budget = nullptr;
   // The metadata shared by all stages of one client request. If null, the request creates its own.
   std::shared_ptr<CatalogSnapshot> catalog = nullptr;
+  // Reads that share this see one state of each shard, or fail with ViewLostError. If null, the
+  // request creates its own where it needs one.
+  std::shared_ptr<ShardViews> views = nullptr;
   std::shared_ptr<CollectionGuard> guard = nullptr;  // Null allows every collection.
   // The tenants that the request is for, sorted and distinct. Without any, a read covers all
   // tenants, and a write must have qualified ids.
@@ -154,8 +158,6 @@ struct SearchResult {
   // each hit, which describes the root. A query with an error has no hits.
   std::map<size_t, std::vector<PrefetchResult>> prefetch_results = {};
   std::map<size_t, QueryError> errors = {};
-  // If one shard found all hits, they reflect at least this index of its log.
-  std::optional<LogIndex> read_index = {};
 };
 
 // The result of a distance matrix query.

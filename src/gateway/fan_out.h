@@ -39,9 +39,11 @@ struct OperationBase {
   // accepting the read is enough to confirm that.
   bool is_probe = false;
   // A search can have two phases: the first finds the best hits, and the fetch phase reads their
-  // payloads and vectors. For the fetch phase, this holds the replicas that served the first phase.
-  // They are tried first, because they are known to be up to date and need no second ReadIndex.
-  ServingNodeByShard sources = {};
+  // payloads and vectors. The operation's Begin sets `has_fetch_phase`.
+  bool has_fetch_phase = false;
+  bool is_fetch_phase = false;
+  // Set by FanOut after Begin: `options.views`, or the operation's own, or null if it needs none.
+  std::shared_ptr<ShardViews> views = nullptr;
 
   // Memory estimates: the bytes needed to split the request, the bytes of each shard's copy, and
   // the extra bytes for each shard on another node. Operations that can be large redefine these.
@@ -171,10 +173,21 @@ class FanOut final : public ShardCall::Owner {
     constexpr size_t kInlineShardsMax = 8;
     if (copy_count > kInlineShardsMax) op_.options.must_offload = true;
     op_.Begin(core_, collection);
+    if (!Op::kIsWrite) ChooseViews(collection);
     MakeParts(collection, op_.TakeInput(), shards, &parts_);
     VECTRON_CHECK(!parts_.empty());
     pending_parts_.store(parts_.size(), std::memory_order_relaxed);
     StartAll(&parts_);
+  }
+
+  void ChooseViews(const CollectionView& collection) {
+    op_.views = op_.options.views;
+    if (!IsEnabled(kPinnedViews, collection.map->cluster_version)) {
+      op_.views = nullptr;
+    } else if (op_.views == nullptr && (op_.has_fetch_phase || op_.options.tenants.size() > 1)) {
+      op_.views = std::make_shared<ShardViews>();
+    }
+    context_.views = op_.views.get();
   }
 
   Status ChargeRequestCopies(const ShardPointers& shards, size_t copy_count) {
@@ -215,6 +228,9 @@ class FanOut final : public ShardCall::Owner {
           auto* const self = static_cast<FanOut*>(part->owner());
           self->RecordStage(*part, response);
           part->outcome = self->ChargeResponse(std::move(response));
+          if constexpr (requires { response->seen_index; }) {
+            if (part->outcome.ok()) return part->OnResponse(OkStatus(), part->outcome->seen_index);
+          }
           part->OnResponse(part->outcome.status());
         };
     op_.Send(worker, *static_cast<PartType*>(call), context_.deadline, std::move(on_response));
@@ -360,8 +376,8 @@ class FanOut final : public ShardCall::Owner {
                               .core = &core_,
                               .collection = op_.collection,
                               .options = &op_.options,
-                              .sources = &op_.sources,
-                              .is_write = Op::kIsWrite};
+                              .is_write = Op::kIsWrite,
+                              .is_fetch_phase = op_.is_fetch_phase};
   std::vector<PartType> parts_;  // Never resized while a part is in flight.
   // The parts from before each restart, kept because the thread that sent them may still be using
   // them.

@@ -524,16 +524,18 @@ class GatewayImpl final : public Gateway {
   }
 
   // Executes a multi-stage read by calling run(request, options, done). Repeats the read if the
-  // metadata that it used turns out to be outdated. Before each attempt, check(strict, request)
-  // enforces strict mode on the whole request. The individual stages are not checked.
+  // metadata that it used turns out to be outdated, or if it loses its view of a shard. Before each
+  // attempt, check(strict, request) enforces strict mode on the whole request, not on its stages.
   template <typename T, typename Request, typename Check, typename Run>
   void RunStages(const std::string& collection, Request request, RequestOptions options,
                  Check check, Run run, Callback<T> done) {
     EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
+    if (options.views == nullptr) options.views = std::make_shared<ShardViews>();
     auto attempt = [this, collection, request = std::move(request), check, run = std::move(run)](
                        RequestOptions stage, Callback<T> finish) {
       const StatusOr<CollectionView> view = Resolve(collection, stage);
       if (!view.ok()) return finish(view.status());
+      if (!IsEnabled(kPinnedViews, view->map->cluster_version)) stage.views = nullptr;
       const Status allowed = EnforceStrictMode(
           *view->info, stage,
           [&](const StrictModeChecker& strict) { return check(strict, request); });

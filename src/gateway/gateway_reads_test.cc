@@ -5,6 +5,7 @@
 #include <functional>
 
 #include "base/runtime.h"
+#include "gateway/shard_views.h"
 #include "gateway/testing/gateway_fixture.h"
 
 namespace vectron::gateway {
@@ -184,7 +185,7 @@ TEST_F(GatewayReadsTest, ReadOfRecreatedCollectionUsesNewCollection) {
   cluster_.ReleaseWatchers();
 }
 
-TEST_F(GatewayReadsTest, SearchRestartsIfHitChangesBeforeFetch) {
+TEST_F(GatewayReadsTest, SearchRestartsIfItsViewIsLostBeforeFetch) {
   const cluster::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(PointsOnLine(0, 100))->status.ok());
   // Point 0 is the nearest. Each change is applied after the last shard has been searched.
@@ -192,7 +193,10 @@ TEST_F(GatewayReadsTest, SearchRestartsIfHitChangesBeforeFetch) {
                                         DeletePoints{Ids(0, 1)}};
   for (const WriteOp& change : changes) {
     ASSERT_TRUE(Write(PointsOnLine(0, 1))->status.ok());
-    cluster_.AfterRead(info.shards.back().id, [&] { ASSERT_TRUE(Write(change)->status.ok()); });
+    cluster_.AfterRead(info.shards.back().id, [&] {
+      ASSERT_TRUE(Write(change)->status.ok());
+      for (const cluster::ShardInfo& shard : info.shards) cluster_.DropViews(shard.id);
+    });
     const auto found = Search({{.vector = {0, 1}, .k = 3}}, {.payload = true, .vectors = true});
     ASSERT_TRUE(found.ok()) << found.status();
     ASSERT_THAT(found->results[0], SizeIs(3));
@@ -217,10 +221,25 @@ TEST_F(GatewayReadsTest, ScoresMatchReturnedVectorsUnderContinuousUpdates) {
   const auto found = Search({{.vector = {0, 1}, .k = 3}}, {.vectors = true});
   cluster_.AfterRead(info.shards.back().id, nullptr);
   ASSERT_TRUE(found.ok()) << found.status();
+  EXPECT_EQ(cluster_.search_count(), 3);
   ASSERT_THAT(found->results[0], SizeIs(3));
   for (const ScoredRecord& hit : found->results[0]) {
     EXPECT_EQ(hit.score, hit.record.vectors[0].values[0]);
   }
+}
+
+TEST_F(GatewayReadsTest, OverlappingFirstReadsAgreeOnOneView) {
+  const cluster::CollectionInfo info = Create(Config(1));
+  ASSERT_TRUE(Write(PointsOnLine(0, 1))->status.ok());
+  const RequestOptions options{.views = std::make_shared<ShardViews>()};
+  // The outer read is sent first, but the inner one responds first.
+  cluster_.BeforeRead(info.shards[0].id, [&](NodeId) {
+    EXPECT_THAT(Get(Ids(0, 2), {}, options)->records, SizeIs(1));
+    ASSERT_TRUE(Write(PointsOnLine(1, 1))->status.ok());
+  });
+  const auto outer = Get(Ids(0, 2), {}, options);
+  ASSERT_TRUE(outer.ok()) << outer.status();
+  EXPECT_THAT(outer->records, SizeIs(1));
 }
 
 TEST_F(GatewayReadsTest, HitsAreNotFetchedFromRecreatedCollection) {
@@ -317,10 +336,10 @@ TEST_F(GatewayReadsTest, ScrollRestartsAreBounded) {
   fail_fetch();
   const auto page = Scroll({.limit = 60}, {.vectors = true});
   cluster_.AfterRead(last, nullptr);
-  // The third and last attempt has no fetch phase: the shards return the vectors together with the
+  // The second attempt has no fetch phase: the shards return the vectors together with the
   // ids, and the gateway truncates the page to the response size limit.
   ASSERT_TRUE(page.ok()) << page.status();
-  EXPECT_EQ(cluster_.scroll_count(), 9);
+  EXPECT_EQ(cluster_.scroll_count(), 6);
   ASSERT_THAT(page->records, SizeIs(10));
   EXPECT_EQ(page->next, PointId(uint64_t{10}));
   for (const Record& record : page->records) {
@@ -389,7 +408,6 @@ TEST_F(GatewayReplicasTest, FetchIsAtLeastAsFreshAsSearch) {
 }
 
 TEST_F(GatewayReplicasTest, SessionTokenCoversWritesThatTheReadObserved) {
-  const ShardId shard = ShardOfPointZero();
   // Point 0 is deleted during a read and must not reappear in later session reads.
   const auto expect_deleted_then_reinsert = [&](const SessionToken& token) {
     RequestOptions options{.consistency = Consistency::kSession, .session = token};
@@ -417,18 +435,6 @@ TEST_F(GatewayReplicasTest, SessionTokenCoversWritesThatTheReadObserved) {
   ASSERT_TRUE(page.ok()) << page.status();
   EXPECT_EQ(page->records[0].id, PointId(uint64_t{1}));
   expect_deleted_then_reinsert(page->token);
-
-  // Delete point 0 after the page's ids are read but before its records are fetched.
-  cluster_.AfterRead(shard, [&] {
-    cluster_.BeforeRead(shard, [&](NodeId node) {
-      cluster_.FreezeOtherReplicas(shard, node);
-      ASSERT_TRUE(Write(DeletePoints{Ids(0, 1)})->status.ok());
-    });
-  });
-  const auto fetched = Scroll({.limit = 2}, {.payload = true});
-  ASSERT_TRUE(fetched.ok()) << fetched.status();
-  EXPECT_EQ(fetched->records[0].id, PointId(uint64_t{1}));
-  expect_deleted_then_reinsert(fetched->token);
 }
 
 TEST_F(GatewayReplicasTest, ReportsLeaderErrorInsteadOfRedirect) {

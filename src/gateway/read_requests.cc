@@ -1,6 +1,5 @@
 #include "gateway/read_requests.h"
 
-#include <absl/container/flat_hash_map.h>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -18,12 +17,10 @@ namespace vectron::gateway {
 namespace {
 
 // A search or scroll over several shards can have two phases: the first finds the point ids, and
-// the fetch phase reads the payloads and vectors. Returns options that make the fetch phase see
-// data at least as recent as the first phase did. `first` is the first phase's session token.
-RequestOptions FetchPhaseOptions(const SessionToken& first, const RequestOptions& options) {
-  RequestOptions second = options;
-  second.consistency = Consistency::kSession;
-  second.session = first;
+// the fetch phase reads the payloads and vectors from the same views.
+RequestOptions FetchPhaseOptions(const OperationBase& first) {
+  RequestOptions second = first.options;
+  second.views = first.views;
   second.allow_partial = false;
   return second;
 }
@@ -51,31 +48,23 @@ struct FetchTarget {
   std::string collection;
   CollectionId id;
   std::vector<PointId> ids;
-  ServingNodeByShard sources;
 };
-
-// Returns the node that served each shard's part of the request, for shards with several replicas.
-template <typename Op>
-ServingNodeByShard SourcesOf(const std::vector<Part<Op>*>& parts) {
-  ServingNodeByShard sources;
-  for (const Part<Op>* part : parts) {
-    if (part->shard().copy_count() > 1) sources.emplace(part->shard().id, part->target());
-  }
-  return sources;
-}
 
 void Fetch(Core& core, FetchTarget target, const Select& select, RequestOptions options,
            Callback<RecordsResult> done) {
   GetOperation get(std::move(target.collection), std::move(target.ids), select, std::move(options),
                    std::move(done));
-  get.MarkAsFetchPhase(target.id, std::move(target.sources));
+  get.MarkAsFetchPhase(target.id);
   RunOperation(&core, std::move(get));
 }
 
 // Returns whether a read should restart after its fetch phase failed with `status`. Errors caused
 // by the request itself would occur again, so they never lead to a restart.
 bool ShouldRestartRead(const Status& status, const RequestOptions& options, const Clock& clock) {
-  if (!IsShardFailure(status) || clock.Now() >= options.deadline) return false;
+  if (clock.Now() >= options.deadline) return false;
+  // If the read is a stage of a query, the whole query must restart.
+  if (IsViewLost(status)) return options.views == nullptr;
+  if (!IsShardFailure(status)) return false;
   // An overloaded or corrupt shard would fail again, so a restart helps only if the request allows
   // partial results.
   const bool is_persistent = ReasonOf(status) == Reason::kOverloaded || IsDataCorruption(status);
@@ -89,54 +78,13 @@ Status ResponseTooLarge(const Limits& limits) {
                                limits.response_bytes_max));
 }
 
-// Enforces the response size limit. A record counts once for each result list that contains it. A
-// response with a single record may have any size.
-class ResponseSizeLimiter {
- public:
-  explicit ResponseSizeLimiter(const Limits& limits) : limits_(limits) {}
-
-  Status Add(const Record& record) {
-    bytes_ += ContentBytes(record);
-    if (++count_ == 1 || bytes_ <= limits_.response_bytes_max) return OkStatus();
-    return ResponseTooLarge(limits_);
-  }
-
- private:
-  const Limits& limits_;
-  size_t bytes_ = 0;
-  size_t count_ = 0;
-};
-
-// Replaces the hits in `results` with the fetched records. The caller must have set each hit's
-// `record.version` to the Raft log index at which its shard was searched. Returns false if a point
-// was deleted or modified after that index, because its score is then out of date.
-StatusOr<bool> FillResults(const std::vector<Record>& fetched, const Limits& limits,
-                           std::vector<std::vector<ScoredRecord>>* results) {
-  absl::flat_hash_map<PointId, const Record*> records;
-  for (const Record& record : fetched) records.emplace(record.id, &record);
-  for (const auto& result : *results) {
-    for (const ScoredRecord& hit : result) {
-      const auto it = records.find(hit.record.id);
-      if (it == records.end() || it->second->version > hit.record.version) return false;
-    }
-  }
-  ResponseSizeLimiter limiter(limits);
-  for (auto& result : *results) {
-    for (ScoredRecord& hit : result) {
-      hit.record = *records.find(hit.record.id)->second;
-      VECTRON_RETURN_IF_ERROR(limiter.Add(hit.record));
-    }
-  }
-  return true;
-}
-
 // The state of the fetch phase of a multi-shard scroll.
 struct PageFetch {
   FetchTarget target;
   ScrollQuery query;
   Select select;
   RequestOptions options;  // The scroll's options.
-  int attempt = 1;         // The scroll's attempt number.
+  RequestOptions fetch_options;
   RecordsResult result;
   Callback<RecordsResult> reply;
 };
@@ -146,28 +94,11 @@ bool IsOrdered(const ScrollQuery& query) {
   return query.order_by.has_value() || query.sample_seed.has_value();
 }
 
-// Replaces the entries of an ordered page with the fetched records. A point may appear more than
-// once. Returns false if a point was deleted or modified, which may have changed its position.
-StatusOr<bool> FillOrderedRecords(const std::vector<Record>& fetched, const Limits& limits,
-                                  std::vector<Record>* page) {
-  absl::flat_hash_map<PointId, const Record*> records;
-  for (const Record& record : fetched) records.emplace(record.id, &record);
-  ResponseSizeLimiter limiter(limits);
-  for (Record& entry : *page) {
-    const auto it = records.find(entry.id);
-    if (it == records.end() || it->second->version != entry.version) return false;
-    const std::optional<OrderValue> value = entry.order_value;
-    entry = *it->second;
-    entry.order_value = value;
-    VECTRON_RETURN_IF_ERROR(limiter.Add(entry));
-  }
-  return true;
-}
-
 void RestartScroll(Core& core, const std::shared_ptr<PageFetch>& page) {
-  RunOperation(&core, ScrollOperation(std::move(page->target.collection), std::move(page->query),
-                                      page->select, page->options, std::move(page->reply),
-                                      page->attempt + 1));
+  ScrollOperation scroll(std::move(page->target.collection), std::move(page->query), page->select,
+                         page->options, std::move(page->reply));
+  scroll.is_restarted = true;
+  RunOperation(&core, std::move(scroll));
 }
 
 bool ExceedsMemoryBudget(const Status& status) {
@@ -178,19 +109,18 @@ bool ExceedsMemoryBudget(const Status& status) {
 
 // Fetches the page's records, halving the page until it fits into one response.
 void FetchPage(Core& core, const std::shared_ptr<PageFetch>& page) {
-  Fetch(core, page->target, page->select, FetchPhaseOptions(page->result.token, page->options),
+  Fetch(core, page->target, page->select, page->fetch_options,
         [&core, page](StatusOr<RecordsResult> fetched) {
           const bool is_ordered = IsOrdered(page->query);
           if (fetched.ok()) {
             if (is_ordered) {
-              const StatusOr<bool> unchanged =
-                  FillOrderedRecords(fetched->records, core.limits(), &page->result.records);
-              if (!unchanged.ok()) return page->reply(unchanged.status());
-              if (!*unchanged) return RestartScroll(core, page);
+              RecordFiller filler(fetched->records, core.limits());
+              for (Record& entry : page->result.records) {
+                if (Status status = filler.Fill(&entry); !status.ok()) return page->reply(status);
+              }
             } else {
               page->result.records = std::move(fetched->records);
             }
-            MergeSessionToken(fetched->token, &page->result.token);
             return page->reply(std::move(page->result));
           }
           std::vector<PointId>& ids = page->target.ids;
@@ -226,6 +156,27 @@ std::vector<std::pair<const cluster::ShardInfo*, std::string>> BroadcastRead::Sp
   return parts;
 }
 
+Status ResponseSizeLimiter::Add(const Record& record) {
+  bytes_ += ContentBytes(record);
+  if (++count_ == 1 || bytes_ <= limits_.response_bytes_max) return OkStatus();
+  return ResponseTooLarge(limits_);
+}
+
+RecordFiller::RecordFiller(const std::vector<Record>& fetched, const Limits& limits)
+    : limiter_(limits) {
+  for (const Record& record : fetched) records_.emplace(record.id, &record);
+}
+
+Status RecordFiller::Fill(Record* entry) {
+  const auto found = records_.find(entry->id);
+  if (found == records_.end())
+    return Internal(fmt::format("point {} is missing from its view", entry->id.ToString()));
+  const std::optional<OrderValue> value = entry->order_value;
+  *entry = *found->second;
+  entry->order_value = value;
+  return limiter_.Add(*entry);
+}
+
 Status CheckResponseSize(const std::vector<std::vector<ScoredRecord>>& results,
                          const Limits& limits) {
   ResponseSizeLimiter limiter(limits);
@@ -244,7 +195,15 @@ cluster::ReadOptions ShardReadOptions(const ShardCall& call, const RequestOption
                             .is_thread_busy = options.is_thread_busy,
                             .work_max = options.budget->work_left(),
                             .memory_bytes_max = options.budget->memory_bytes_left(),
-                            .tenant = std::string(tenant)};
+                            .tenant = std::string(tenant),
+                            .view_index = call.view_index(),
+                            .view_lease = call.view_lease()};
+  // The view was recent enough when the request first read it, so this needs no read index.
+  if (read.view_index.has_value()) {
+    read.consistency = Consistency::kSession;
+    read.min_index = *read.view_index;
+    return read;
+  }
   if (options.consistency != Consistency::kSession) return read;
   ShardId newest;
   for (const cluster::ShardInfo& shard : call.collection()->shards)
@@ -312,14 +271,13 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
   for (const VectorConfig& vector : collection->config.vectors) {
     ef_search_.push_back(vector.index.ef_search());
   }
-  fetch_top_hits_ = !HasOnePart(collection) && select_.includes_payload_or_vectors() &&
-                    attempt_ < kReadAttemptsMax;
+  has_fetch_phase = ShouldFetch(collection, select_);
 }
 
 void SearchOperation::Send(cluster::WorkerApi& worker, const Part<SearchOperation>& part,
                            Deadline deadline, Callback<cluster::SearchResponse> done) const {
   worker.Search({part.Route(), ShardReadOptions(part, options, deadline, part.input), sent_queries_,
-                 fetch_top_hits_ ? Select{} : select_, ef_search_},
+                 has_fetch_phase ? Select{} : select_, ef_search_},
                 std::move(done));
 }
 
@@ -349,9 +307,7 @@ void SearchOperation::Finish(Core& core, const std::vector<Part<SearchOperation>
   result.token = SessionTokenOf(parts);
   const Status merged = MergeWithBudget(options, [&] { Merge(parts, &result); });
   if (!merged.ok()) return reply_(merged);
-  if (fetch_top_hits_) {
-    return FetchTopHits(core, succeeded->collection()->id, SourcesOf(parts), std::move(result));
-  }
+  if (has_fetch_phase) return FetchTopHits(core, succeeded->collection()->id, std::move(result));
   // Each shard has checked only its own results against the response size limit.
   const Status size_status =
       parts.size() > 1 ? CheckResponseSize(result.results, core.limits()) : OkStatus();
@@ -372,16 +328,7 @@ void SearchOperation::Merge(const std::vector<Part<SearchOperation>*>& parts,
   }
   if (parts.size() == 1) {
     result->results = std::move(parts[0]->outcome->results);
-    result->read_index = parts[0]->outcome->read_index;
     return;
-  }
-  if (fetch_top_hits_) {
-    for (Part<SearchOperation>* part : parts) {
-      if (!part->outcome.ok()) continue;
-      for (auto& hits : part->outcome->results) {
-        for (ScoredRecord& hit : hits) hit.record.version = part->outcome->read_index.value();
-      }
-    }
   }
   result->results.resize(queries_.size());
   const CollectionConfig& config = parts[0]->collection()->config;
@@ -396,8 +343,7 @@ void SearchOperation::Merge(const std::vector<Part<SearchOperation>*>& parts,
   }
 }
 
-void SearchOperation::FetchTopHits(Core& core, CollectionId id,
-                                   ServingNodeByShard first_phase_sources, SearchResult result) {
+void SearchOperation::FetchTopHits(Core& core, CollectionId id, SearchResult result) {
   std::vector<PointId> ids;
   for (const auto& hits : result.results) {
     for (const ScoredRecord& hit : hits) ids.push_back(hit.record.id);
@@ -407,13 +353,13 @@ void SearchOperation::FetchTopHits(Core& core, CollectionId id,
   if (Status charge_status = ChargeResult(options.budget, &result); !charge_status.ok())
     return reply_(charge_status);
   if (options.trace != nullptr) options.trace->EndStage("merge");
-  RequestOptions second = FetchPhaseOptions(result.token, options);
+  RequestOptions second = FetchPhaseOptions(*this);
   if (options.allow_partial) {
     // If a shard does not respond, leave enough time to restart the search without that shard.
     const TimePoint now = core.clock().Now();
     second.deadline = now + (options.deadline - now) / 2;
   }
-  FetchTarget target{collection, id, std::move(ids), std::move(first_phase_sources)};
+  FetchTarget target{collection, id, std::move(ids)};
   const Select select = select_;
   Fetch(core, std::move(target), select, std::move(second),
         [&core, result = std::move(result),
@@ -430,19 +376,22 @@ void SearchOperation::OnFetched(Core& core, SearchResult result, StatusOr<Record
     const bool is_overloaded = ReasonOf(fetched.status()) == Reason::kOverloaded;
     return is_overloaded ? RestartSearchAfterBackoff(core) : RestartSearch(core);
   }
-  const StatusOr<bool> unchanged = FillResults(fetched->records, core.limits(), &result.results);
-  if (!unchanged.ok()) return reply_(unchanged.status());
-  if (!*unchanged) return RestartSearch(core);
+  RecordFiller filler(fetched->records, core.limits());
+  for (std::vector<ScoredRecord>& hits : result.results) {
+    for (ScoredRecord& hit : hits) {
+      if (Status status = filler.Fill(&hit.record); !status.ok()) return reply_(std::move(status));
+    }
+  }
   reply_(std::move(result));
 }
 
 void SearchOperation::RestartSearch(Core& core) {
-  ++attempt_;
+  is_restarted = true;
   RunOperation(&core, std::move(*this));
 }
 
 void SearchOperation::RestartSearchAfterBackoff(Core& core) {
-  const TimePoint when = core.clock().Now() + core.Backoff(static_cast<uint32_t>(attempt_));
+  const TimePoint when = core.clock().Now() + core.Backoff(0);
   core.timers().RunAt(when, [&core, self = std::make_shared<SearchOperation>(std::move(*this))] {
     self->RestartSearch(core);
   });
@@ -534,12 +483,11 @@ void GetOperation::Finish(Core& core, const std::vector<Part<GetOperation>*>& pa
 }
 
 ScrollOperation::ScrollOperation(std::string collection, ScrollQuery query, Select select,
-                                 RequestOptions options, Callback<RecordsResult> reply, int attempt)
+                                 RequestOptions options, Callback<RecordsResult> reply)
     : BroadcastRead{{std::move(collection), std::move(options)}},
       query_(std::move(query)),
       select_(std::move(select)),
-      reply_(std::move(reply)),
-      attempt_(attempt) {}
+      reply_(std::move(reply)) {}
 
 Status ScrollOperation::Validate(const cluster::CollectionInfo& info, const Limits&) const {
   VECTRON_RETURN_IF_ERROR(ValidateSelect(info.config, select_));
@@ -560,17 +508,13 @@ void ScrollOperation::Begin(Core&, const CollectionView& collection) {
     const size_t part_count = Split({}, ShardsOfTenants(*collection.info, options.tenants)).size();
     page_memory_bytes_max_ = options.budget->memory_bytes_left() / 2 / part_count + 1;
   }
-  // A point may stop matching the filter between the two phases, so a filtered scroll in id order
-  // reads everything in the first phase. A scroll with `order_by` or `sample_seed` can use a fetch
-  // phase even with a filter, because it restarts if the version of a point has changed.
-  fetch_records_ = !HasOnePart(collection) && select_.includes_payload_or_vectors() &&
-                   (query_.filter.empty() || IsOrdered(query_)) && attempt_ < kReadAttemptsMax;
+  has_fetch_phase = ShouldFetch(collection, select_);
 }
 
 void ScrollOperation::Send(cluster::WorkerApi& worker, const Part<ScrollOperation>& part,
                            Deadline deadline, Callback<cluster::ScrollResponse> done) const {
   worker.Scroll({part.Route(), ShardReadOptions(part, options, deadline, part.input), sent_query_,
-                 fetch_records_ ? Select{} : select_, page_memory_bytes_max_},
+                 has_fetch_phase ? Select{} : select_, page_memory_bytes_max_},
                 std::move(done));
 }
 
@@ -593,17 +537,17 @@ void ScrollOperation::Finish(Core& core, const std::vector<Part<ScrollOperation>
   // Each shard has checked only its own page against the response size limit.
   if (pages.size() > 1) TruncatePage(core.limits().response_bytes_max, &page);
   result.next = std::move(page.next);
-  if (!fetch_records_ || page.records.empty()) {
+  if (!has_fetch_phase || page.records.empty()) {
     result.records = std::move(page.records);
     return reply_(std::move(result));
   }
   std::vector<PointId> ids;
   ids.reserve(page.records.size());
   for (Record& record : page.records) ids.push_back(std::move(record.id));
-  FetchTarget target{collection, parts[0]->collection()->id, std::move(ids), SourcesOf(parts)};
-  FetchPage(core,
-            std::make_shared<PageFetch>(PageFetch{std::move(target), query_, select_, options,
-                                                  attempt_, std::move(result), std::move(reply_)}));
+  FetchTarget target{collection, parts[0]->collection()->id, std::move(ids)};
+  FetchPage(core, std::make_shared<PageFetch>(PageFetch{std::move(target), query_, select_, options,
+                                                        FetchPhaseOptions(*this), std::move(result),
+                                                        std::move(reply_)}));
 }
 
 void ScrollOperation::FinishOrdered(Core& core, const std::vector<Part<ScrollOperation>*>& parts,
@@ -615,7 +559,7 @@ void ScrollOperation::FinishOrdered(Core& core, const std::vector<Part<ScrollOpe
   if (query_.sample_seed.has_value()) {
     for (Record& record : result.records) record.order_value.reset();
   }
-  if (!fetch_records_ || result.records.empty()) {
+  if (!has_fetch_phase || result.records.empty()) {
     // Each shard has checked only its own page against the response size limit.
     ResponseSizeLimiter limiter(core.limits());
     for (const Record& record : result.records) {
@@ -626,11 +570,10 @@ void ScrollOperation::FinishOrdered(Core& core, const std::vector<Part<ScrollOpe
   }
   std::vector<PointId> ids;
   for (const Record& record : result.records) ids.push_back(record.id);
-  FetchTarget target{collection, parts[0]->collection()->id, DeduplicateIds(std::move(ids)),
-                     SourcesOf(parts)};
-  FetchPage(core,
-            std::make_shared<PageFetch>(PageFetch{std::move(target), query_, select_, options,
-                                                  attempt_, std::move(result), std::move(reply_)}));
+  FetchTarget target{collection, parts[0]->collection()->id, DeduplicateIds(std::move(ids))};
+  FetchPage(core, std::make_shared<PageFetch>(PageFetch{std::move(target), query_, select_, options,
+                                                        FetchPhaseOptions(*this), std::move(result),
+                                                        std::move(reply_)}));
 }
 
 StatsOperation::StatsOperation(std::string collection, FilterRef filter, RequestOptions options,

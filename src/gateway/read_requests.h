@@ -1,5 +1,7 @@
 #pragma once
 
+#include <absl/container/flat_hash_map.h>
+
 #include <algorithm>
 #include <optional>
 #include <string>
@@ -51,12 +53,43 @@ struct BroadcastRead : OperationBase {
     return options.tenants.size() <= 1 &&
            ShardsOfTenants(*collection.info, options.tenants).size() == 1;
   }
+  // Whether to read the records in a fetch phase, so that only those of the merged result are sent.
+  bool ShouldFetch(const CollectionView& collection, const Select& select) const {
+    return !is_restarted && select.includes_payload_or_vectors() && !HasOnePart(collection) &&
+           IsEnabled(kPinnedViews, collection.map->cluster_version);
+  }
+
+  bool is_restarted = false;  // A fetch phase has failed, so this attempt does without one.
 };
 
-// The maximum number of attempts for a search or scroll. These operations first find point ids, and
-// then fetch the points in a second phase. They restart if a point changes or a shard fails between
-// the phases. The last attempt uses a single phase.
-inline constexpr int kReadAttemptsMax = 3;
+// Enforces the response size limit. A record counts once for each result list that contains it. A
+// response with a single record may have any size.
+class ResponseSizeLimiter {
+ public:
+  explicit ResponseSizeLimiter(const Limits& limits) : limits_(limits) {}
+
+  Status Add(const Record& record);
+
+ private:
+  const Limits& limits_;
+  size_t bytes_ = 0;
+  size_t count_ = 0;
+};
+
+// Puts fetched records in the places of the ids that an earlier read has found in the same views.
+class RecordFiller {
+ public:
+  // `fetched` must outlive this object.
+  RecordFiller(const std::vector<Record>& fetched, const Limits& limits);
+
+  // Keeps the entry's order value. Returns RESPONSE_TOO_LARGE once the filled entries exceed
+  // Limits::response_bytes_max.
+  Status Fill(Record* entry);
+
+ private:
+  absl::flat_hash_map<PointId, const Record*> records_;
+  ResponseSizeLimiter limiter_;
+};
 
 // Returns RESPONSE_TOO_LARGE if the hits exceed Limits::response_bytes_max in total.
 Status CheckResponseSize(const std::vector<std::vector<ScoredRecord>>& results,
@@ -69,9 +102,8 @@ cluster::ReadOptions ShardReadOptions(const ShardCall& call, const RequestOption
 // Searches every shard and merges the top k hits.
 //
 // With several shards, the first phase returns only ids and scores. A second phase fetches the
-// payloads and vectors of the merged top k, from replicas that are at least as up to date as in the
-// first phase. If one of those points was modified or deleted in between, the search restarts. The
-// last attempt reads payloads and vectors together with the hits, so they always match the scores.
+// payloads and vectors of the merged top k from the same views. If that fails, the search runs
+// again, and reads payloads and vectors together with the hits.
 class SearchOperation : public BroadcastRead {
  public:
   using Response = cluster::SearchResponse;
@@ -95,8 +127,7 @@ class SearchOperation : public BroadcastRead {
 
  private:
   void Merge(const std::vector<Part<SearchOperation>*>& parts, SearchResult* result) const;
-  void FetchTopHits(Core& core, CollectionId id, ServingNodeByShard first_phase_sources,
-                    SearchResult result);
+  void FetchTopHits(Core& core, CollectionId id, SearchResult result);
   void OnFetched(Core& core, SearchResult result, StatusOr<RecordsResult> fetched);
   void RestartSearch(Core& core);
   void RestartSearchAfterBackoff(Core& core);
@@ -107,8 +138,6 @@ class SearchOperation : public BroadcastRead {
   std::vector<uint32_t> ef_search_;  // One value per vector field of the collection.
   Select select_;
   Callback<SearchResult> reply_;
-  int attempt_ = 1;
-  bool fetch_top_hits_ = false;
 };
 
 // Fetches points by id, in request order and without duplicates. In a multi-tenant collection, an
@@ -125,9 +154,9 @@ class GetOperation : public OperationBase {
   // Marks this as the fetch phase of a search or scroll on collection `collection_id`, so the point
   // ids are not validated or counted against the memory budget again. The fetch fails with
   // UNAVAILABLE if the collection name now refers to another collection.
-  void MarkAsFetchPhase(CollectionId collection_id, ServingNodeByShard first_phase_sources) {
+  void MarkAsFetchPhase(CollectionId collection_id) {
     source_collection_ = collection_id;
-    sources = std::move(first_phase_sources);
+    is_fetch_phase = true;
   }
 
   // Only the limit on the timeout applies to reads by id.
@@ -153,14 +182,14 @@ class GetOperation : public OperationBase {
 };
 
 // Reads one page of points. With several shards, payloads and vectors are fetched in a second
-// phase, except on the last attempt, as in SearchOperation.
+// phase, as in SearchOperation.
 class ScrollOperation : public BroadcastRead {
  public:
   using Response = cluster::ScrollResponse;
   static std::string_view StageName() { return "scroll"; }
 
   ScrollOperation(std::string collection, ScrollQuery query, Select select, RequestOptions options,
-                  Callback<RecordsResult> reply, int attempt = 1);
+                  Callback<RecordsResult> reply);
 
   Status CheckStrictMode(const StrictModeChecker& strict) const {
     return strict.CheckScroll(query_);
@@ -182,8 +211,6 @@ class ScrollOperation : public BroadcastRead {
   ScrollQuery sent_query_;  // `query_` with the payload index options added to its filter.
   Select select_;
   Callback<RecordsResult> reply_;
-  int attempt_ = 1;
-  bool fetch_records_ = false;
   std::optional<uint64_t> page_memory_bytes_max_;  // Per shard.
 };
 

@@ -5,6 +5,8 @@
 #include <string>
 #include <string_view>
 
+#include "model/view_lease.h"
+
 namespace vectron::gateway {
 namespace {
 
@@ -15,6 +17,7 @@ std::string_view MessageOf(const Status& status) {
 }  // namespace
 
 RetryAction ClassifyError(const Status& status, bool is_write, size_t replica_count) {
+  if (IsViewLost(status)) return RetryAction::kDoNotRetry;
   switch (ReasonOf(status)) {
     case Reason::kNotLeader:
     case Reason::kUnavailable:
@@ -48,6 +51,7 @@ bool IsDataCorruption(const Status& status) {
 }
 
 bool IsShardFailure(const Status& status) {
+  if (IsViewLost(status)) return false;
   switch (ReasonOf(status)) {
     case Reason::kNotLeader:
     case Reason::kUnavailable:

@@ -27,13 +27,21 @@ ShardCall::ShardCall(const Context* context, CollectionView collection,
       range_(shard->range) {}
 
 void ShardCall::ChooseReadReplica(uint64_t ranking_seed) {
-  const ServingNodeByShard& sources = *context_->sources;
-  if (const auto source = sources.find(shard_->id); source != sources.end()) {
-    for (first_replica_ = 0; first_replica_ < replica_count(); ++first_replica_) {
-      if (shard_->copy(first_replica_).node == source->second) return;
-    }
-  }
+  if (AdoptView()) return;
   first_replica_ = core().replica_selector().Choose(*shard_, ranking_seed, core().clock().Now());
+}
+
+bool ShardCall::AdoptView() {
+  if (context_->views == nullptr || view_index_.has_value()) return false;
+  const std::optional<ShardViews::View> view = context_->views->Find(*shard_);
+  if (!view.has_value()) return false;
+  view_index_ = view->index;
+  attempt_count_ = 0;
+  leader_.reset();
+  for (size_t i = 0; i < replica_count(); ++i) {
+    if (shard_->copy(i).node == view->node) first_replica_ = i;
+  }
+  return true;
 }
 
 void ShardCall::RestartUnfenced() {
@@ -46,7 +54,7 @@ void ShardCall::RestartUnfenced() {
 // of a search is excluded, because it is much cheaper than other reads and would make the node look
 // faster than it is.
 bool ShardCall::ShouldRecordLatency() const {
-  return !context_->is_write && replica_count() > 1 && context_->sources->empty();
+  return !context_->is_write && replica_count() > 1 && !context_->is_fetch_phase;
 }
 
 void ShardCall::Send() {
@@ -56,6 +64,7 @@ void ShardCall::Send() {
   if (replica_count() == 0) {
     return OnError(MakeError(Reason::kUnavailable, "the shard has no replicas"));
   }
+  AdoptView();
   target_ = NextTarget();
   ++attempt_count_;
   cluster::WorkerApi* worker = core().options().find_worker(target_);
@@ -80,9 +89,13 @@ NodeId ShardCall::NextTarget() {
   return shard_->copy((first_replica_ + attempt_count_) % replica_count()).node;
 }
 
-void ShardCall::OnResponse(Status status) {
+void ShardCall::OnResponse(Status status, LogIndex seen_index) {
   if (ShouldRecordLatency()) {
     core().replica_selector().RecordLatency(target_, sent_at_, core().clock().Now());
+  }
+  if (status.ok() && context_->views != nullptr) {
+    status = context_->views->Record(*shard_, {seen_index, target_});
+    if (!status.ok() && AdoptView()) return Send();
   }
   if (!status.ok()) return OnError(std::move(status));
   if (context_->is_write && replica_count() > 1) core().leaders().Set(shard_->id, target_);

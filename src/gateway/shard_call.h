@@ -1,7 +1,5 @@
 #pragma once
 
-#include <absl/container/flat_hash_map.h>
-
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -16,13 +14,11 @@
 #include "gateway/core.h"
 #include "gateway/data_gateway.h"
 #include "gateway/routing.h"
+#include "gateway/shard_views.h"
 #include "gateway/tenancy.h"
 #include "model/fence.h"
 
 namespace vectron::gateway {
-
-// The node that served a read, for each shard with several replicas.
-using ServingNodeByShard = absl::flat_hash_map<ShardId, NodeId>;
 
 // The error for a request whose metadata became outdated while it ran.
 Status MetadataChangedError(std::string_view collection);
@@ -32,6 +28,7 @@ Status MetadataChangedError(std::string_view collection);
 //
 //   State       Event                                    Next
 //   sending     success, final error, or fenced          finished
+//               a concurrent call has fixed another view sending, to the replica that has that view
 //               retryable error, replicas left to try    sending, to the next replica or the leader
 //               retryable error, round complete          backing off
 //               STALE_EPOCH or SHARD_NOT_FOUND           rerouting
@@ -65,8 +62,9 @@ class ShardCall {
     Core* core = nullptr;
     std::string_view collection;  // The name or alias that the client sent.
     const RequestOptions* options = nullptr;
-    const ServingNodeByShard* sources = nullptr;  // See OperationBase::sources.
     bool is_write = false;
+    bool is_fetch_phase = false;  // See OperationBase.
+    ShardViews* views = nullptr;  // Null if each call may read any view.
     Deadline deadline = kNoDeadline;
   };
 
@@ -93,7 +91,8 @@ class ShardCall {
   void Start() { Send(); }
   // Starts a call again that finished with StaleReason::kFenced, and bypasses the fence.
   void RestartUnfenced();
-  void OnResponse(Status status);
+  // `seen_index` is that of a read's response.
+  void OnResponse(Status status, LogIndex seen_index = {});
 
   Owner* owner() const { return context_->owner; }
   const CollectionView& collection() const { return collection_; }
@@ -101,6 +100,11 @@ class ShardCall {
   // The hashes that the call is for. After a merge, the shard has others too.
   const HashRange& range() const { return range_; }
   cluster::ShardRoute Route() const { return {shard_->id, shard_->epoch.version, lookup_}; }
+  // These are for cluster::ReadOptions.
+  std::optional<LogIndex> view_index() const { return view_index_; }
+  ViewLease view_lease() const {
+    return context_->views != nullptr ? context_->views->lease() : ViewLease::kNone;
+  }
   // The node and the time of the latest attempt.
   NodeId target() const { return target_; }
   TimePoint sent_at() const { return sent_at_; }
@@ -119,6 +123,9 @@ class ShardCall {
   bool ShouldRecordLatency() const;
 
   void Send();
+  // If the request has a view of the shard that this call does not use yet, directs the next
+  // attempt to it and returns true.
+  bool AdoptView();
   NodeId NextTarget();
   void OnError(Status error);
   void Retry();
@@ -137,6 +144,7 @@ class ShardCall {
   CatalogLookup lookup_;
   HashRange range_;
 
+  std::optional<LogIndex> view_index_;
   size_t first_replica_ = 0;  // An index for ShardInfo::copy.
   uint32_t attempt_count_ = 0;
   uint32_t corruption_count_ = 0;  // Consecutive attempts that failed with corruption.

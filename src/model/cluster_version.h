@@ -32,6 +32,7 @@ struct Feature {
 // Version 1 is the baseline and includes everything. The features of later versions are listed
 // here, as `inline constexpr Feature` values. Once a version is released, they must not change.
 inline constexpr Feature kExactTenantUsage{2, "exact sizes of tenants"};
+inline constexpr Feature kPinnedViews{2, "pinned read views"};
 inline constexpr Feature kStoredShardKeys{2, "stored shard keys"};
 inline constexpr Feature kNodeCompaction{2, "compaction of former replicas"};
 

@@ -26,6 +26,7 @@ vectron_library(vectron_shard
     read/facet_counter.cc
     read/filter_evaluator.cc
     read/id_set_cache.cc
+    read/pinned_views.cc
     read/point_order.cc
     read/read_context.cc
     read/read_view.cc
@@ -67,6 +68,7 @@ vectron_test(shard_test
     read/field_values_test.cc
     read/filter_test.cc
     read/id_set_test.cc
+    read/pinned_views_test.cc
     read/sparse_test.cc
     recovery/compaction_test.cc
     recovery/recovery_test.cc

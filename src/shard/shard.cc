@@ -298,6 +298,7 @@ void Shard::UnloadDenseIndexes(ShardState& state) const {
     }
     state.PublishIndexes();
   }
+  state.pinned_views.DropUpTo(state.view()->applied());
   const Deadline deadline = environment_.runtime->Now() + kUnloadTimeout;
   for (const std::weak_ptr<Index>& index : unloaded) {
     while (!index.expired() && environment_.runtime->Now() < deadline)
@@ -306,18 +307,27 @@ void Shard::UnloadDenseIndexes(ShardState& state) const {
   ReleaseFreeHeap();
 }
 
-Status Shard::Read(absl::FunctionRef<Status(ShardReader&)> read) const {
+Status Shard::Read(absl::FunctionRef<Status(ShardReader&)> read, std::optional<LogIndex> view_index,
+                   ViewLease lease) const {
   auto waiting = ReadContext::Waiting::kIfCheaper;
   for (int attempt = 1;; ++attempt) {
     const std::shared_ptr<ShardState> current = state();
+    ReadViewPtr view = current->view();
+    const bool is_old = view_index.has_value() && *view_index != view->applied();
+    if (is_old) view = current->pinned_views.Find(*view_index);
+    if (view == nullptr) return ViewLostError("the state in which the read began is gone");
+    // A query that has restarted scans payloads, instead of restarting for each further index.
+    if (is_old && lease == ViewLease::kLong) waiting = ReadContext::Waiting::kIfRequired;
     std::vector<std::string> awaited;
     {
-      ReadContext context(current.get(), current->view(), waiting);
+      ReadContext context(current.get(), std::move(view), waiting);
       VECTRON_RETURN_IF_ERROR(current->CheckServeable(context.view()));
       ShardReader reader(&context);
       const Status status = read(reader);
       const bool was_damaged = !status.ok() && ReplaceDamagedIndexes(*current, context.view());
       if (was_damaged || context.has_missed_index()) indexer_.Start();
+      if (status.ok() && lease != ViewLease::kNone)
+        current->pinned_views.Pin(context.shared_view(), lease, environment_.runtime->Now());
       if (status.ok()) return status;
       if (!was_damaged && context.awaited().empty()) return current->RecordIfCorrupt(status);
       if (attempt == kReadAttemptsMax)
@@ -326,6 +336,7 @@ Status Shard::Read(absl::FunctionRef<Status(ShardReader&)> read) const {
     }
     const Status caught_up = CatchUp(*current, awaited);
     VECTRON_RETURN_IF_ERROR(CheckBudget());
+    if (is_old && caught_up.ok()) return ViewLostError("an index was built during the read");
     if (!caught_up.ok() || attempt + 2 >= kReadAttemptsMax)
       waiting = ReadContext::Waiting::kIfRequired;
   }
@@ -482,6 +493,7 @@ void Shard::Tick() {
   const TimePoint now = environment_.runtime->Now();
   searches_.Update(now);
   writes_.Update(now);
+  current->pinned_views.DropExpired(now);
   if (!current->CorruptionStatus().ok() || !CheckOnStore(*current, now)) return;
   if (!IsFillDurable()) flushes_.Start();
 

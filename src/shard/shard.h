@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -16,6 +17,7 @@
 #include "consensus/state_machine.h"
 #include "model/data_ops.h"
 #include "model/fence.h"
+#include "model/view_lease.h"
 #include "shard/background_runner.h"
 #include "shard/index/batch_wait_policy.h"
 #include "shard/index/declared_indexes.h"
@@ -83,7 +85,11 @@ class Shard : public consensus::StateMachine {
   // Calls `read` with a reader of the current view. If it needs an index that is behind or damaged,
   // waits for the index and calls it again, so it must not keep anything from a failed call.
   // Returns UNAVAILABLE unless Serveable().
-  Status Read(absl::FunctionRef<Status(ShardReader&)> read) const;
+  //
+  // See model/view_lease.h for `view_index` and `lease`. Returns ViewLostError if the named view is
+  // gone, or if it lacks an index that the current view has by now.
+  Status Read(absl::FunctionRef<Status(ShardReader&)> read, std::optional<LogIndex> view_index = {},
+              ViewLease lease = ViewLease::kNone) const;
   // Each of these is one call of the ShardReader method of the same name.
   StatusOr<std::vector<ScoredRecord>> Search(const SearchQuery& query, const Select& select,
                                              const ReadLimits& limits = {},

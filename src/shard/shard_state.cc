@@ -158,6 +158,8 @@ Status ShardState::ChangeDescriptor(ShardDescriptorPtr descriptor) {
   indexes.SetSchema(store->schema());
   StartEmptyIndexes(store, state, *before->live);
   Publish(store, state, before->live);
+  // Their dense indexes may have been replaced, or have lost the vectors of a removed field.
+  pinned_views.DropUpTo(state.applied());
   return OkStatus();
 }
 

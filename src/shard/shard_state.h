@@ -12,6 +12,7 @@
 #include "consensus/session_table.h"
 #include "shard/index/index_set.h"
 #include "shard/read/id_set_cache.h"
+#include "shard/read/pinned_views.h"
 #include "shard/read/read_view.h"
 #include "shard/recovery/integrity.h"
 #include "shard/shard_options.h"
@@ -98,6 +99,7 @@ class ShardState {
   consensus::SessionTable sessions ABSL_GUARDED_BY(apply_mutex);
   IndexSet indexes;
   IdSetCache id_sets;
+  PinnedViews pinned_views;
   Mutex scrub_mutex;  // Held while the scrub has a file open.
   ShardScrub scrub ABSL_GUARDED_BY(scrub_mutex);
   // True if an entry applied since Open carried the descriptor.

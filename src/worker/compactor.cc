@@ -30,6 +30,9 @@ constexpr std::chrono::seconds kDiscardedEntriesPurgeDelay{10};
 // compaction that a client requested waits longer than that.
 constexpr std::chrono::seconds kAutomaticTruncationTimeout{10};
 constexpr std::chrono::seconds kRequestedTruncationTimeout{90};
+// How long an automatic compaction waits for an export that still reads the garbage. One that a
+// client requested, or that must free memory, does not wait.
+constexpr Duration kViewWaitMax = std::chrono::minutes(1);
 constexpr std::chrono::milliseconds kPollPeriod{50};
 
 // Deleted records can remain in RocksDB's block cache. Clearing the cache slows down all shards, so
@@ -153,7 +156,8 @@ void Compactor::RunDueCompactions() {
   while (!stopping_ && environment_.runtime->Now() - begin < kAutomaticRunTimeMax) {
     const std::optional<ShardId> shard = PopDueShard();
     if (!shard) break;
-    jobs.push_back(Begin(*shard, {}, kAutomaticTruncationTimeout));
+    jobs.push_back(
+        Begin(*shard, {}, kAutomaticTruncationTimeout, IsMemoryFull() ? Duration() : kViewWaitMax));
     if (jobs.back()->status.ok()) CoverageMark("compacted_automatically");
   }
   Finish(jobs);
@@ -168,7 +172,7 @@ void Compactor::Compact(ShardId shard, const cluster::ReadOptions& read,
   auto responder = std::make_shared<Responder<cluster::CompactResult>>(std::move(done));
   const bool queued = TrySubmit([this, shard, read, responder] {
     std::vector<std::unique_ptr<Job>> jobs;
-    const Job& job = *jobs.emplace_back(Begin(shard, read, kRequestedTruncationTimeout));
+    const Job& job = *jobs.emplace_back(Begin(shard, read, kRequestedTruncationTimeout, {}));
     Finish(jobs);
     if (!job.status.ok()) return (*responder)(job.status);
     (*responder)(cluster::CompactResult{job.hosted->shard->Stats().store_bytes});
@@ -189,7 +193,7 @@ void Compactor::PurgeDiscardedEntries(Callback<cluster::CompactResult> done) {
 }
 
 std::unique_ptr<Compactor::Job> Compactor::Begin(ShardId shard, const cluster::ReadOptions& read,
-                                                 Duration log_timeout) {
+                                                 Duration log_timeout, Duration view_wait_max) {
   auto job = std::make_unique<Job>();
   job->shard = shard;
   job->read = read;
@@ -203,7 +207,8 @@ std::unique_ptr<Compactor::Job> Compactor::Begin(ShardId shard, const cluster::R
     job->cancelled = !ShouldRun(*job);
     jobs_.insert(job.get());
   }
-  job->status = job->compaction.emplace(job->hosted->shard.get(), &job->cancelled).Run();
+  job->status =
+      job->compaction.emplace(job->hosted->shard.get(), &job->cancelled).Run(view_wait_max);
   if (!job->status.ok()) {
     // Destroy the compaction now. If a snapshot has replaced the shard's data, the compaction's
     // reference would keep the old data from being freed.

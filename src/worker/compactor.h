@@ -62,7 +62,8 @@ class Compactor {
   // Dequeues the replica that has been due the longest, if any.
   std::optional<ShardId> PopDueShard();
   // Compacts the replica and truncates its log. Stores the outcome in the job's status.
-  std::unique_ptr<Job> Begin(ShardId shard, const cluster::ReadOptions& read, Duration log_timeout);
+  std::unique_ptr<Job> Begin(ShardId shard, const cluster::ReadOptions& read, Duration log_timeout,
+                             Duration view_wait_max);
   // Purges the Raft log files once for all jobs. Then, for each successful job, subtracts the
   // reclaimed data from the replica's garbage counters.
   void Finish(const std::vector<std::unique_ptr<Job>>& jobs);

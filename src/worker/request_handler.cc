@@ -215,7 +215,7 @@ uint64_t QueueCostOf(const WriteOp& op, const Tenants& tenants) {
 
 // Sets Record::has_string_key in a read's response.
 template <typename Response>
-Status MarkStringKeys(const shard::Shard& shard, Response* response) {
+Status MarkStringKeys(shard::ShardReader& reader, Response* response) {
   std::map<std::string_view, bool> is_string;
   Status status;
   [[maybe_unused]] const auto mark = [&](Record& record) {
@@ -223,7 +223,7 @@ Status MarkStringKeys(const shard::Shard& shard, Response* response) {
     if (tenant.empty() || !std::all_of(tenant.begin(), tenant.end(), absl::ascii_isdigit)) return;
     const auto [known, is_new] = is_string.emplace(tenant, false);
     if (is_new) {
-      const auto found = shard.Aggregate({TenantAggregation()}, {.tenant = tenant});
+      const auto found = reader.Aggregate({TenantAggregation()}, {.tenant = tenant});
       status.Update(found.status());
       known->second =
           found.ok() && !found->tenants.empty() && found->tenants[0].key == KeyState::kString;
@@ -573,15 +573,14 @@ std::optional<StatusOr<Response>> RequestHandler::TryRead(const cluster::ReadOpt
 }
 
 template <typename Call, typename Run>
-void RequestHandler::Enqueue(const std::shared_ptr<Call>& call, const Run& run, LogIndex index,
-                             bool is_small) {
+void RequestHandler::Enqueue(const std::shared_ptr<Call>& call, const Run& run, bool is_small) {
   const bool queued = environment_.executor->TrySubmit(
       KeyOf(*call->hosted, call->request.read.tenant,
             is_small ? Queue::kSmallReads : Queue::kLargeReads),
-      [self = shared_from_this(), call, run, index, is_small] {
+      [self = shared_from_this(), call, run, is_small] {
         const Duration wait = self->environment_.clock->Now() - call->arrived_at;
-        auto response = run(*call->hosted, call->request, index, is_small);
-        if (!response.has_value()) return self->Enqueue(call, run, index, /*is_small=*/false);
+        auto response = run(*call->hosted, call->request, is_small);
+        if (!response.has_value()) return self->Enqueue(call, run, /*is_small=*/false);
         if (response->ok()) {
           (*response)->times.read_index_us = Microseconds(call->read_index_wait);
           (*response)->times.queue_us = Microseconds(wait - call->read_index_wait);
@@ -618,7 +617,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   if (!status.ok()) return reject(std::move(status));
 
   const auto run = [this, validate, execute](const HostedShard& at, const Request& r,
-                                             LogIndex index, bool is_small) {
+                                             bool is_small) {
     return TryRead<Response>(r.read, is_small, [&]() -> StatusOr<Response> {
       // Check again now that all range and fence changes up to the read index are applied.
       VECTRON_RETURN_IF_ERROR(at.shard->CheckRoute(r.route.version));
@@ -626,10 +625,14 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
       if (!at.shard->fence().Admits(r.route.catalog)) return FencedError();
       // Validation is deferred to here because it is too slow for a network thread.
       VECTRON_RETURN_IF_ERROR(MakeRetryableIfVectorsChanging(validate(at, r), at));
-      StatusOr<Response> response = execute(at, r, index);
-      if (!response.ok()) return MakeRetryableIfVectorsChanging(response.status(), at);
-      if (at.collection->is_multitenant)
-        VECTRON_RETURN_IF_ERROR(MarkStringKeys(*at.shard, &*response));
+      Response response;
+      const auto read = [&](shard::ShardReader& reader) -> Status {
+        VECTRON_ASSIGN_OR_RETURN(response, execute(at, r, reader));
+        response.seen_index = reader.view().applied();
+        return at.collection->is_multitenant ? MarkStringKeys(reader, &response) : OkStatus();
+      };
+      VECTRON_RETURN_IF_ERROR(MakeRetryableIfVectorsChanging(
+          at.shard->Read(read, r.read.view_index, r.read.view_lease), at));
       return response;
     });
   };
@@ -650,7 +653,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   if (read_index.has_value() && !must_offload && is_small && !may_block()) {
     // Fast path: no thread handoff and no call state to allocate.
     if (const FairExecutor::Slot slot = environment_.executor->TryAcquireSlot()) {
-      if (auto response = run(*hosted, request, *read_index, is_small)) {
+      if (auto response = run(*hosted, request, is_small)) {
         report(response->status());
         return done(*std::move(response));
       }
@@ -666,18 +669,15 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   using Call = ReadCall<Request, Response>;
   auto call = std::make_shared<Call>(
       Call{std::move(ticket), std::move(request), hosted, Responder(std::move(finish)), begin});
-  const auto run_at = [self = shared_from_this(), call, run, is_small](LogIndex index) {
-    self->Enqueue(call, run, index, is_small);
-  };
-  if (read_index.has_value()) return run_at(*read_index);
+  if (read_index.has_value()) return Enqueue(call, run, is_small);
   AwaitReadIndex(
       *hosted, call->request.read,
-      [self = shared_from_this(), call, run_at](const StatusOr<LogIndex>& index) {
+      [self = shared_from_this(), call, run, is_small](const StatusOr<LogIndex>& index) {
         if (!index.ok()) {
           return call->responder(self->TranslateGroupError(index.status(), call->hosted->info.id));
         }
         call->read_index_wait = self->environment_.clock->Now() - call->arrived_at;
-        run_at(*index);
+        self->Enqueue(call, run, is_small);
       });
 }
 
@@ -689,43 +689,34 @@ void RequestHandler::Search(cluster::SearchRequest request,
   };
   const auto execute = [bytes_max = limits_.response_bytes_max, recall = environment_.recall](
                            const HostedShard& hosted, const cluster::SearchRequest& r,
-                           LogIndex index) -> StatusOr<cluster::SearchResponse> {
-    const shard::Shard& shard = *hosted.shard;
+                           shard::ShardReader& reader) -> StatusOr<cluster::SearchResponse> {
     cluster::SearchResponse response;
-    response.read_index = index;
     const bool has_explain =
         std::any_of(r.queries.begin(), r.queries.end(),
                     [](const SearchQuery& query) { return query.params.explain(); });
     const double share = TenantShareOf(r.read.tenant, hosted.info.range);
     if (share == 0) return MakeError(Reason::kStaleEpoch, "the tenant is not in this shard");
-    const auto search = [&](shard::ShardReader& reader) -> Status {
-      response.seen_index = reader.view().applied();
-      response.results.clear();
-      response.results.reserve(r.queries.size());
-      response.explanations.clear();
-      shard::ReadLimits limits = {.bytes_max = bytes_max,
-                                  .shard_count = static_cast<uint32_t>(
-                                      std::min<double>(std::round(1 / share), kShardCountMax)),
-                                  .tenant = r.read.tenant};
-      MemoryCharge memory;
-      for (const SearchQuery& query : r.queries) {
-        SearchExplanation* const explanation =
-            has_explain ? &response.explanations.emplace_back() : nullptr;
-        limits.ef = EfOf(*hosted.collection, r, query);
-        VECTRON_ASSIGN_OR_RETURN(auto hits, reader.Search(query, r.select, limits, explanation));
-        for (const ScoredRecord& hit : hits) {
-          limits.bytes_max -= std::min(limits.bytes_max, ContentBytes(hit.record));
-          limits.allow_one_oversized_record = false;
-        }
-        VECTRON_RETURN_IF_ERROR(memory.Add(MemoryBytes(hits)));
-        VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
-        recall->Offer(hosted.info.id, query, limits, index, hits);
-        response.results.push_back(std::move(hits));
+    hosted.shard->CountSearches(r.queries.size());
+    response.results.reserve(r.queries.size());
+    shard::ReadLimits limits = {.bytes_max = bytes_max,
+                                .shard_count = static_cast<uint32_t>(
+                                    std::min<double>(std::round(1 / share), kShardCountMax)),
+                                .tenant = r.read.tenant};
+    MemoryCharge memory;
+    for (const SearchQuery& query : r.queries) {
+      SearchExplanation* const explanation =
+          has_explain ? &response.explanations.emplace_back() : nullptr;
+      limits.ef = EfOf(*hosted.collection, r, query);
+      VECTRON_ASSIGN_OR_RETURN(auto hits, reader.Search(query, r.select, limits, explanation));
+      for (const ScoredRecord& hit : hits) {
+        limits.bytes_max -= std::min(limits.bytes_max, ContentBytes(hit.record));
+        limits.allow_one_oversized_record = false;
       }
-      return OkStatus();
-    };
-    shard.CountSearches(r.queries.size());
-    VECTRON_RETURN_IF_ERROR(shard.Read(search));
+      VECTRON_RETURN_IF_ERROR(memory.Add(MemoryBytes(hits)));
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
+      recall->Offer(hosted.info.id, query, limits, reader.view().applied(), hits);
+      response.results.push_back(std::move(hits));
+    }
     return response;
   };
   Read<cluster::SearchRequest, cluster::SearchResponse>(Operation::kSearch, std::move(request),
@@ -740,19 +731,18 @@ void RequestHandler::Get(cluster::GetRequest request, Callback<cluster::GetRespo
   };
   const auto execute = [bytes_max = limits_.response_bytes_max](
                            const HostedShard& hosted, const cluster::GetRequest& r,
-                           LogIndex index) -> StatusOr<cluster::GetResponse> {
-    const shard::Shard& shard = *hosted.shard;
+                           shard::ShardReader& reader) -> StatusOr<cluster::GetResponse> {
     if (SearchesTenants(r, *hosted.collection)) {
       VECTRON_ASSIGN_OR_RETURN(ScrollPage page,
-                               shard.Scroll({.limit = UINT32_MAX, .filter = HasIdFilter(r.ids)},
-                                            r.select, {.bytes_max = bytes_max}));
+                               reader.Scroll({.limit = UINT32_MAX, .filter = HasIdFilter(r.ids)},
+                                             r.select, {.bytes_max = bytes_max}));
       if (page.next.has_value())
         return MakeError(Reason::kResponseTooLarge,
                          "too many tenants have these ids; name the tenant");
-      return cluster::GetResponse{index, shard.AppliedIndex(), std::move(page.records)};
+      return cluster::GetResponse{.records = std::move(page.records)};
     }
-    VECTRON_ASSIGN_OR_RETURN(auto records, shard.Get(r.ids, r.select, {.bytes_max = bytes_max}));
-    return cluster::GetResponse{index, shard.AppliedIndex(), std::move(records)};
+    VECTRON_ASSIGN_OR_RETURN(auto records, reader.Get(r.ids, r.select, {.bytes_max = bytes_max}));
+    return cluster::GetResponse{.records = std::move(records)};
   };
   Read<cluster::GetRequest, cluster::GetResponse>(Operation::kGet, std::move(request),
                                                   std::move(done), validate, execute);
@@ -765,34 +755,33 @@ void RequestHandler::Scroll(cluster::ScrollRequest request,
     return status.ok() ? ValidateSelect(*hosted.collection, r.select) : status;
   };
   const auto execute = [bytes_max = limits_.response_bytes_max](
-                           const HostedShard& hosted, const cluster::ScrollRequest& r,
-                           LogIndex index) -> StatusOr<cluster::ScrollResponse> {
-    const shard::Shard& shard = *hosted.shard;
+                           const HostedShard&, const cluster::ScrollRequest& r,
+                           shard::ShardReader& reader) -> StatusOr<cluster::ScrollResponse> {
     shard::ReadLimits limits = {.bytes_max = bytes_max, .tenant = r.read.tenant};
     limits.page_memory_bytes_max = r.page_memory_bytes_max.value_or(SIZE_MAX);
-    VECTRON_ASSIGN_OR_RETURN(auto page, shard.Scroll(r.query, r.select, limits));
-    return cluster::ScrollResponse{index, shard.AppliedIndex(), std::move(page)};
+    VECTRON_ASSIGN_OR_RETURN(auto page, reader.Scroll(r.query, r.select, limits));
+    return cluster::ScrollResponse{.page = std::move(page)};
   };
   Read<cluster::ScrollRequest, cluster::ScrollResponse>(Operation::kScroll, std::move(request),
                                                         std::move(done), validate, execute);
 }
 
 void RequestHandler::Count(cluster::CountRequest request, Callback<cluster::CountResponse> done) {
-  const auto validate = [](const HostedShard&, const cluster::CountRequest& r) {
+  const auto validate = [](const HostedShard& hosted, const cluster::CountRequest& r) {
+    if (!hosted.shard->Serveable()) return RecoveringError("the shard has not been received yet");
     return CheckFilterLimits(r.filter.size_stats());
   };
   const auto execute = [time = environment_.time](
                            const HostedShard& hosted, const cluster::CountRequest& r,
-                           LogIndex index) -> StatusOr<cluster::CountResponse> {
+                           shard::ShardReader& reader) -> StatusOr<cluster::CountResponse> {
     const shard::Shard& shard = *hosted.shard;
-    if (!shard.Serveable()) return RecoveringError("the shard has not been received yet");
     ShardStats stats = shard.Stats();
     if (r.expired_by.has_value()) {
       VECTRON_ASSIGN_OR_RETURN(stats.point_count, CountExpired(shard, *r.expired_by, *time));
-    } else if (!r.filter.empty() || !r.read.tenant.empty()) {
-      VECTRON_ASSIGN_OR_RETURN(stats.point_count, shard.Count(r.filter, r.read.tenant));
+    } else {
+      VECTRON_ASSIGN_OR_RETURN(stats.point_count, reader.Count(r.filter, r.read.tenant));
     }
-    return cluster::CountResponse{index, shard.AppliedIndex(), stats};
+    return cluster::CountResponse{.stats = stats};
   };
   Read<cluster::CountRequest, cluster::CountResponse>(Operation::kCount, std::move(request),
                                                       std::move(done), validate, execute);
@@ -804,13 +793,12 @@ void RequestHandler::Aggregate(cluster::AggregationRequest request,
     return ValidateAggregation(*hosted.collection, r.query);
   };
   const auto execute = [bytes_max = limits_.response_bytes_max](
-                           const HostedShard& hosted, const cluster::AggregationRequest& r,
-                           LogIndex index) -> StatusOr<cluster::AggregationResponse> {
-    const shard::Shard& shard = *hosted.shard;
+                           const HostedShard&, const cluster::AggregationRequest& r,
+                           shard::ShardReader& reader) -> StatusOr<cluster::AggregationResponse> {
     VECTRON_ASSIGN_OR_RETURN(
         AggregationResult aggregation,
-        shard.Aggregate(r.query, {.bytes_max = bytes_max, .tenant = r.read.tenant}));
-    return cluster::AggregationResponse{index, shard.AppliedIndex(), std::move(aggregation)};
+        reader.Aggregate(r.query, {.bytes_max = bytes_max, .tenant = r.read.tenant}));
+    return cluster::AggregationResponse{.aggregation = std::move(aggregation)};
   };
   Read<cluster::AggregationRequest, cluster::AggregationResponse>(
       Operation::kAggregate, std::move(request), std::move(done), validate, execute);

@@ -133,7 +133,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   Status AdmitFeed(const HostedShard& hosted) const;
 
   // Common implementation of all reads. `validate(hosted, request)` and `execute(hosted, request,
-  // read_index)` are specific to the request type.
+  // reader)` are specific to the request type.
   template <typename Request, typename Response, typename Validate, typename Execute>
   void Read(Operation operation, Request request, Callback<Response> done, Validate validate,
             Execute execute);
@@ -142,10 +142,10 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   template <typename Response, typename Body>
   std::optional<StatusOr<Response>> TryRead(const cluster::ReadOptions& read, bool is_small,
                                             const Body& body) const;
-  // Queues `run(shard, request, index, is_small)` on the executor and responds with its result. A
+  // Queues `run(shard, request, is_small)` on the executor and responds with its result. A
   // small read that exceeds its work budget is queued again as a large one.
   template <typename Call, typename Run>
-  void Enqueue(const std::shared_ptr<Call>& call, const Run& run, LogIndex index, bool is_small);
+  void Enqueue(const std::shared_ptr<Call>& call, const Run& run, bool is_small);
   // Returns the read index if it is available without waiting.
   template <typename Request>
   std::optional<LogIndex> TryGetReadIndex(const HostedShard& hosted, const Request& request) const;

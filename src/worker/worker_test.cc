@@ -29,7 +29,7 @@ TEST_F(WorkerTest, WritesAreImmediatelyReadable) {
   EXPECT_EQ(written->changed_count, 3u);
   const auto found = Search(16, {0, 2, 0, 1}, 2);
   ASSERT_TRUE(found.ok()) << found.status();
-  EXPECT_GE(found->read_index, written->index);
+  EXPECT_GE(found->seen_index, written->index);
   ASSERT_EQ(found->results.size(), 1u);
   ASSERT_EQ(found->results[0].size(), 2u);
   EXPECT_EQ(found->results[0][0].record.id, PointId(uint64_t{2}));
@@ -101,8 +101,7 @@ TEST_F(WorkerTest, ReadsSatisfyTheirConsistencyLevel) {
           ASSERT_EQ(hits[0].record.id, PointId(id));
           ASSERT_EQ(hits[0].score, 0);
         }
-        EXPECT_GE(found->read_index, written->index);
-        EXPECT_GE(found->seen_index, found->read_index);
+        EXPECT_GE(found->seen_index, written->index);
       }
     }
   }

@@ -137,11 +137,15 @@ def test_term_statistics_do_not_see_half_of_a_batch(client, tenant):
 
 DENSE = {"query": [1, 1], "limit": 500}
 SPARSE = {"query": {"indices": [1], "values": [1]}, "using": "words", "limit": 500}
+DIVERSE = {"query": {"nearest": [1, 1], "mmr": {"candidates_limit": 500}}, "limit": 500}
 READS = [
     ("query", DENSE),
     ("query", DENSE | {"filter": match("document", 1)}),
     ("query", SPARSE),
     ("query", {"prefetch": [DENSE, SPARSE], "query": {"fusion": "rrf"}, "limit": 500}),
+    ("query", {"prefetch": SPARSE} | DENSE),
+    # MMR needs the vectors, so these prefetches are concurrent calls to the shard.
+    ("query", {"prefetch": [DIVERSE, SPARSE], "query": {"fusion": "rrf"}, "limit": 500}),
     ("scroll", {"limit": 500}),
     ("scroll", {"limit": 500, "filter": match("document", 1)}),
 ]

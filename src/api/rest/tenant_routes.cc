@@ -11,8 +11,11 @@
 #include "api/rest/qdrant_json/settings_json.h"
 #include "api/rest/rest_api.h"
 #include "api/rest/write_result.h"
+#include "base/logging.h"
+#include "gateway/catalog_snapshot.h"
 #include "gateway/collection_requests.h"
 #include "gateway/settings_change.h"
+#include "gateway/shard_views.h"
 #include "gateway/tenancy.h"
 
 namespace vectron::api::rest {
@@ -136,9 +139,9 @@ void PutTenantLimits(const RestContext& context, const CallPtr& call) {
                           OnSuccess<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
 }
 
-// Streams a tenant's points as JSON lines. It reads the next page while the client receives the
-// last one. An error after the first page closes the connection, so that the response is
-// incomplete.
+// Streams a tenant's points as JSON lines, from one view of each shard. It reads the next page
+// while the client receives the last one. An error after the first page, such as a lost view,
+// closes the connection, so that the response is incomplete.
 class TenantExport : public std::enable_shared_from_this<TenantExport> {
  public:
   // `options.deadline` gives the time that each page may take.
@@ -148,6 +151,9 @@ class TenantExport : public std::enable_shared_from_this<TenantExport> {
         page_timeout_(options_.deadline - clock->Now()),
         clock_(*clock) {
     options_.normalize_cosine = false;
+    options_.views = std::make_shared<gateway::ShardViews>(ViewLease::kLong);
+    gateway::EnsureCatalogSnapshot(gateway::CatalogSnapshot::Pin::kAfterFirstConfirmation,
+                                   &options_.catalog);
   }
 
   void ReadPage(std::optional<PointId> from) {
@@ -159,7 +165,10 @@ class TenantExport : public std::enable_shared_from_this<TenantExport> {
         OnResult<gateway::RecordsResult>(
             call_, [self = shared_from_this()](const StatusOr<gateway::RecordsResult>& page) {
               const Status status = page.ok() ? self->SendPage(*page) : page.status();
-              if (!status.ok() && !self->has_responded_) self->call_->SendError(status);
+              if (status.ok()) return;
+              if (!self->has_responded_) return self->call_->SendError(status);
+              VECTRON_LOG_WARN("request {}: the export has failed: {}", self->call_->request().id,
+                               status.ToString());
             }));
   }
 

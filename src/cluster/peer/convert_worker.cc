@@ -227,6 +227,8 @@ void PackRead(const Request& request, Message* out) {
   if (!options.tenant.empty()) read->set_tenant(options.tenant);
   if (options.work_max.has_value()) read->set_work_max(*options.work_max);
   if (options.memory_bytes_max.has_value()) read->set_memory_bytes_max(*options.memory_bytes_max);
+  if (options.view_index.has_value()) read->set_view_index(options.view_index->value());
+  read->set_view_lease(static_cast<peer::ReadOptions::ViewLease>(options.view_lease));
 }
 
 template <typename Message, typename Request>
@@ -242,6 +244,10 @@ Status UnpackRead(const Message& message, Request* out) {
   out->read.tenant = read.tenant();
   if (read.has_work_max()) out->read.work_max = read.work_max();
   if (read.has_memory_bytes_max()) out->read.memory_bytes_max = read.memory_bytes_max();
+  if (read.has_view_index()) out->read.view_index = LogIndex(read.view_index());
+  if (!peer::ReadOptions::ViewLease_IsValid(read.view_lease()))
+    return InvalidArgument("unknown view lease");
+  out->read.view_lease = static_cast<ViewLease>(read.view_lease());
   return OkStatus();
 }
 
@@ -258,7 +264,7 @@ WorkerTimes UnpackTimes(const peer::WorkerTimes& message) {
 
 template <typename Response>
 void PackReadHeader(const Response& response, peer::ReadHeader* out) {
-  out->set_read_index(response.read_index.value());
+  out->set_read_index(response.seen_index.value());
   out->set_seen_index(response.seen_index.value());
   out->set_work_used(response.work_used);
   PackTimes(response.times, out->mutable_times());
@@ -266,7 +272,6 @@ void PackReadHeader(const Response& response, peer::ReadHeader* out) {
 
 template <typename Response>
 void UnpackReadHeader(const peer::ReadHeader& message, Response* out) {
-  out->read_index = LogIndex(message.read_index());
   out->seen_index = LogIndex(message.seen_index());
   out->work_used = message.work_used();
   out->times = UnpackTimes(message.times());

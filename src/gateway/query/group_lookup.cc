@@ -10,6 +10,7 @@
 #include "base/task.h"
 #include "gateway/catalog_snapshot.h"
 #include "gateway/query/groups.h"
+#include "gateway/shard_views.h"
 
 namespace vectron::gateway {
 
@@ -53,6 +54,27 @@ Task<GroupsWithLookup> LookUpGroups(DataGateway* gateway, std::string from, Grou
   co_return std::move(result);
 }
 
+Task<GroupsWithLookup> GroupAndLookUp(DataGateway* gateway, std::string collection,
+                                      GroupQuery query, Select select, std::optional<Select> lookup,
+                                      RequestOptions options) {
+  const auto has_id = [](const GroupsResult::Group& group) {
+    return PointIdOf(group.value).has_value();
+  };
+  while (true) {
+    auto found = co_await AwaitCall<GroupsResult>([&](auto done) {
+      gateway->QueryGroups(collection, query, select, options, std::move(done));
+    });
+    VECTRON_CO_RETURN_IF_ERROR(found.status());
+    if (!lookup.has_value() || std::none_of(found->groups.begin(), found->groups.end(), has_id)) {
+      ResultMemory memory = found->memory;
+      co_return GroupsWithLookup{*std::move(found), {}, std::move(memory)};
+    }
+    auto result = co_await LookUpGroups(gateway, query.lookup_collection, *std::move(found),
+                                        *lookup, options);
+    if (!options.views->RestartAfter(result.status())) co_return std::move(result);
+  }
+}
+
 }  // namespace
 
 void QueryGroupsWithLookup(DataGateway* gateway, std::string collection, GroupQuery query,
@@ -60,20 +82,10 @@ void QueryGroupsWithLookup(DataGateway* gateway, std::string collection, GroupQu
                            Callback<GroupsWithLookup> done) {
   EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAlways, &options.catalog);
   if (!query.query.tenants.empty()) options.tenants = std::exchange(query.query.tenants, {});
-  auto on_groups = [gateway, from = query.lookup_collection, lookup = std::move(lookup), options,
-                    done = std::move(done)](StatusOr<GroupsResult> result) mutable {
-    if (!result.ok()) return done(result.status());
-    const auto has_id = [](const GroupsResult::Group& group) {
-      return PointIdOf(group.value).has_value();
-    };
-    if (!lookup.has_value() || std::none_of(result->groups.begin(), result->groups.end(), has_id)) {
-      ResultMemory memory = result->memory;
-      return done(GroupsWithLookup{*std::move(result), {}, std::move(memory)});
-    }
-    LookUpGroups(gateway, from, *std::move(result), *lookup, options).Start(std::move(done));
-  };
-  gateway->QueryGroups(std::move(collection), std::move(query), std::move(select),
-                       std::move(options), std::move(on_groups));
+  options.views = std::make_shared<ShardViews>();
+  GroupAndLookUp(gateway, std::move(collection), std::move(query), std::move(select),
+                 std::move(lookup), std::move(options))
+      .Start(std::move(done));
 }
 
 }  // namespace vectron::gateway

@@ -27,7 +27,7 @@ struct GroupsWithLookup {
 // treats each group's value as a point id, and reads that point from `query.lookup_collection`.
 // `select` says which fields to return for the hits, and `lookup` says which to return for the
 // looked-up points. If that collection has tenants, the point is read in the tenant of the
-// group's best hit. Both steps use the same snapshot of the cluster's metadata. `gateway` must
+// group's best hit. Both steps use the same metadata, and the same view of a shard. `gateway` must
 // outlive the call.
 void QueryGroupsWithLookup(DataGateway* gateway, std::string collection, GroupQuery query,
                            Select select, std::optional<Select> lookup, RequestOptions options,

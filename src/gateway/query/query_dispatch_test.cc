@@ -6,6 +6,7 @@
 #include <cmath>
 #include <functional>
 #include <string>
+#include <tuple>
 #include <vector>
 
 #include "gateway/query/query_plan.h"
@@ -208,21 +209,85 @@ TEST_F(QueryExecutionTest, ExcludesReferencedPoints) {
   EXPECT_EQ(ids, IdsOf(Nearest({0, 1}, kPointCount)));
 }
 
-TEST_F(QueryExecutionTest, OmitsPointsThatStopMatchingFilter) {
+// Runs every kind of query while the points change after each read of a shard.
+class QueryViewsTest : public QueryExecutionTest {
+ protected:
+  using Answer = std::vector<std::tuple<PointId, float, std::string>>;
+
+  Answer AnswerTo(const QueryTree& tree) {
+    Answer answer;
+    for (const ScoredRecord& hit : HitsOf(tree, {.payload = true}))
+      answer.emplace_back(hit.record.id, hit.score, hit.record.payload);
+    return answer;
+  }
+
+  // Revision 0 is the original. Others give each id the contents of another point.
+  void WriteRevision(uint64_t revision) {
+    UpsertPoints op;
+    for (uint64_t id = 1; id <= kPointCount; ++id) {
+      op.points.push_back(MakeQueryTestPoint(id + 7 * revision));
+      op.points.back().id = PointId(id);
+    }
+    ASSERT_TRUE(Write(std::move(op)).ok());
+  }
+
+  ShardId LastShard() { return cluster_.Info(kName).shards.back().id; }
+};
+
+TEST_F(QueryViewsTest, AllStagesSeeTheStateOfTheFirst) {
   CreateWithPoints(1);
-  const FilterRef tenant = JsonFilter(R"({"must":[{"key":"tenant","match":{"value":"a"}}]})");
-  QueryTree prefetch = Nearest({1, 0}, 5);
-  prefetch.filter = tenant;
-  const std::vector<uint64_t> before = IdsOf(WithPrefetches({prefetch}, FusionQuery{}));
-  // Move the best hit to another tenant after the prefetch has found it. The gateway must notice
-  // the change and rerun the query, so that it still returns 5 matching hits.
-  cluster_.AfterRead(cluster_.Info(kName).shards[0].id, [&] {
-    const PointId moved(before.front());
-    ASSERT_TRUE(Write(vectron::OverwritePayload{{moved}, R"({"tenant":"b"})"}).ok());
+  for (const QueryTree& tree : AllQueryKinds()) {
+    WriteRevision(0);
+    const Answer before = AnswerTo(tree);
+    cluster_.AfterRead(LastShard(), [&] { WriteRevision(1); });
+    EXPECT_EQ(AnswerTo(tree), before);
+    EXPECT_NE(AnswerTo(tree), before);
+  }
+}
+
+TEST_F(QueryViewsTest, RestartsIfItsViewIsLost) {
+  CreateWithPoints(3);
+  for (const QueryTree& tree : {AllQueryKinds()[1], AllQueryKinds()[4]}) {
+    WriteRevision(0);
+    cluster_.AfterRead(LastShard(), [&] {
+      WriteRevision(1);
+      cluster_.DropViews(LastShard());
+    });
+    const Answer restarted = AnswerTo(tree);
+    EXPECT_EQ(restarted, AnswerTo(tree));
+  }
+}
+
+TEST_F(QueryViewsTest, RestartsIfAShardThatItHasReadIsSplit) {
+  CreateWithPoints(1);
+  const QueryTree tree = WithPrefetches({Nearest({1, 0})}, NearestQuery{QueryVector{{0, 1}}});
+  cluster_.AfterRead(LastShard(), [&] {
+    cluster_.Split(kName, LastShard());
+    WriteRevision(1);
   });
-  const auto hits = HitsOf(WithPrefetches({prefetch}, FusionQuery{}), {.payload = true});
-  EXPECT_EQ(hits.size(), 5u);
-  for (const ScoredRecord& hit : hits) EXPECT_THAT(hit.record.payload, HasSubstr(R"("a")"));
+  const Answer restarted = AnswerTo(tree);
+  EXPECT_EQ(restarted, AnswerTo(tree));
+}
+
+TEST_F(QueryViewsTest, GivesUpIfItKeepsLosingItsView) {
+  CreateWithPoints(1);
+  std::function<void()> lose = [&] {
+    WriteRevision(1);
+    cluster_.DropViews(LastShard());
+    cluster_.AfterRead(LastShard(), lose);
+  };
+  cluster_.AfterRead(LastShard(), lose);
+  EXPECT_EQ(ReasonOf(Query({NearestSparse({2})}).status()), Reason::kUnavailable);
+}
+
+TEST_F(QueryViewsTest, NeedsNoViewsBeforeTheClusterVersionAllowsThem) {
+  cluster_.EditMap([](cluster::ClusterMap& map) { map.cluster_version = 1; });
+  CreateWithPoints(3);
+  const QueryTree tree = WithPrefetches({Nearest({1, 0}), Nearest({0, 1})}, FusionQuery{});
+  const Answer before = AnswerTo(tree);
+  cluster_.AfterRead(LastShard(), [&] { WriteRevision(1); });
+  EXPECT_EQ(AnswerTo(tree), before);
+  for (const auto& [node, read] : cluster_.Reads()) EXPECT_EQ(read.view_lease, ViewLease::kNone);
 }
 
 TEST_F(QueryExecutionTest, AppliesThresholdAndOffsetToOuterQuery) {

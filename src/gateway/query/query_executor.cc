@@ -1,6 +1,5 @@
 #include "gateway/query/query_executor.h"
 
-#include <absl/container/flat_hash_map.h>
 #include <absl/container/flat_hash_set.h>
 #include <fmt/format.h>
 
@@ -49,19 +48,6 @@ std::vector<PointId> IdsOf(const std::vector<QueryNode*>& nodes) {
     for (const ScoredRecord& hit : node->hits) ids.push_back(hit.record.id);
   }
   return DeduplicateIds(std::move(ids));
-}
-
-// Returns the OR of the filters of the node's prefetches (the subqueries that supply its
-// candidates). Every candidate matched this filter when it was prefetched, so checking it again
-// only excludes points that have changed since. That check is optional, so this function returns
-// an empty filter if the OR would exceed the nesting limit.
-FilterRef PrefetchFilter(const QueryNode& node) {
-  std::vector<FilterRef> filters;
-  for (const QueryNode* prefetch : node.prefetches) {
-    filters.push_back(AllOf({prefetch->tree->filter, PrefetchFilter(*prefetch)}));
-  }
-  const FilterRef any = AnyOf(filters);
-  return any.size_stats().depth > kFilterDepthMax ? FilterRef() : any;
 }
 
 // Adds the options of the payload's text indexes, such as the tokenizer, to each filter condition
@@ -132,11 +118,7 @@ Task<SearchResult> QueryExecutor::Run() {
   }
   if (!idf_calls_.empty()) VECTRON_CO_RETURN_IF_ERROR(co_await ComputeIdfWeights());
   VECTRON_CO_RETURN_IF_ERROR(co_await RunStages());
-  VECTRON_CO_ASSIGN_OR_RETURN(const bool are_records_current, co_await FetchRecords());
-  if (!are_records_current) {
-    ResetForInlineRecords();
-    VECTRON_CO_RETURN_IF_ERROR(co_await RunStages());
-  }
+  VECTRON_CO_RETURN_IF_ERROR(co_await FetchRecords());
   co_return TakeResults();
 }
 
@@ -282,7 +264,7 @@ const std::vector<PointId>& QueryExecutor::ReferencedIds(const QueryNode& node) 
 }
 
 FilterRef QueryExecutor::FilterOf(const QueryNode& node) const {
-  std::vector<FilterRef> filters = {PrefetchFilter(node)};
+  std::vector<FilterRef> filters;
   for (const QueryNode* at = &node; at != nullptr; at = at->parent) {
     filters.push_back(at->tree->filter);
   }
@@ -394,8 +376,6 @@ Status QueryExecutor::ProcessStage() {
   for (ScrollCall& call : scrolls_) call.result.memory.reset();
   for (SearchCall& call : searches_) {
     MergeSessionToken(call.result.token, &result_.token);
-    first_read_index_ =
-        std::min(first_read_index_, call.result.read_index.value_or(first_read_index_));
     for (const ShardId shard : call.result.missing_shards) {
       auto& missing = result_.missing_shards;
       if (std::find(missing.begin(), missing.end(), shard) == missing.end()) {
@@ -431,9 +411,6 @@ Status QueryExecutor::ProcessStage() {
     }
     VECTRON_RETURN_IF_ERROR(CompleteNode(call.node, std::move(hits)));
   }
-  // Later stages must see at least the state that this stage saw.
-  options_.consistency = Consistency::kSession;
-  options_.session = result_.token;
   return OkStatus();
 }
 
@@ -469,64 +446,23 @@ Status QueryExecutor::CompleteNode(QueryNode* node, std::vector<ScoredRecord> hi
   return hits_memory_.Add(MemoryBytes(node->hits));
 }
 
-Task<bool> QueryExecutor::FetchRecords() {
-  if (!select_.includes_payload_or_vectors()) co_return true;
-  size_t next = 0;
-  while (true) {
-    fetches_.clear();
-    while (next < nodes_.size() && fetches_.size() < kCallsPerStageMax) {
-      QueryNode* const node = nodes_[next++].get();
-      if (node->parent == nullptr && IsFusionOrFormula(*node->tree) && !node->hits.empty())
-        fetches_.emplace_back().root = node;
-    }
-    if (fetches_.empty()) co_return true;
-    const Status status = co_await AwaitAll([&](WaitGroup* calls) { SendFetches(calls); });
-    if (!status.ok()) co_return Annotate(status, "fetching the hits");
-    VECTRON_CO_ASSIGN_OR_RETURN(const bool is_complete, AttachRecords());
-    if (!is_complete) co_return false;
-  }
-}
-
-void QueryExecutor::SendFetches(WaitGroup* calls) {
-  for (FetchCall& call : fetches_) {
-    std::vector<PointId> ids = IdsOf({call.root});
-    const FilterRef filter = FilterOf(*call.root);
-    if (filter.empty()) {
-      gateway_->Get(collection_, std::move(ids), select_, options_, calls->AddCall(&call.result));
-      continue;
-    }
-    const ScrollQuery query{.limit = static_cast<uint32_t>(ids.size()),
-                            .filter = AllOf({HasIdFilter(ids), filter})};
-    gateway_->Scroll(collection_, query, select_, options_, calls->AddCall(&call.result));
-  }
-}
-
-StatusOr<bool> QueryExecutor::AttachRecords() {
-  for (FetchCall& call : fetches_) {
-    call.result.memory.reset();
-    VECTRON_RETURN_IF_ERROR(hits_memory_.Add(MemoryBytes(call.result)));
-    absl::flat_hash_map<PointId, Record*> records;
-    for (Record& record : call.result.records) records.emplace(record.id, &record);
-    for (ScoredRecord& hit : call.root->hits) {
-      const auto it = records.find(hit.record.id);
-      // A newer record may belong to an atomic batch whose other points the search has not seen.
-      if (it == records.end() || it->second->version > first_read_index_.value()) return false;
-      hit.record = *it->second;
-    }
-    MergeSessionToken(call.result.token, &result_.token);
-  }
-  return true;
-}
-
-void QueryExecutor::ResetForInlineRecords() {
-  reads_records_inline_ = true;
-  fetches_.clear();
-  hits_memory_.Release();
+Task<> QueryExecutor::FetchRecords() {
+  if (!select_.includes_payload_or_vectors() || reads_records_inline_) co_return OkStatus();
+  std::vector<QueryNode*> roots;
   for (const auto& node : nodes_) {
-    node->is_done = false;
-    node->hits.clear();
-    node->scores.clear();
+    if (node->parent == nullptr && IsFusionOrFormula(*node->tree) && !node->hits.empty())
+      roots.push_back(node.get());
   }
+  if (roots.empty()) co_return OkStatus();
+  const auto fetched = co_await AwaitCall<RecordsResult>([&](auto done) {
+    gateway_->Get(collection_, IdsOf(roots), select_, options_, std::move(done));
+  });
+  if (!fetched.ok()) co_return Annotate(fetched.status(), "fetching the hits");
+  RecordFiller filler(fetched->records, limits_);
+  for (QueryNode* root : roots) {
+    for (ScoredRecord& hit : root->hits) VECTRON_CO_RETURN_IF_ERROR(filler.Fill(&hit.record));
+  }
+  co_return OkStatus();
 }
 
 StatusOr<SearchResult> QueryExecutor::TakeResults() {

@@ -23,8 +23,7 @@ namespace vectron::gateway {
 // relevance) run on the merged hits of all shards, so the results do not depend on the shard count.
 //
 // If the root of a tree is a fusion or a formula, the records (payloads and vectors) of its hits
-// are fetched at the end and checked against the filters again. If a point was deleted or has
-// changed, all stages are rerun, this time reading the records together with the hits.
+// are fetched at the end. All stages read the same state of a shard (RequestOptions::views).
 class QueryExecutor {
  public:
   // `gateway` must outlive the executor. `nodes` are the plan for `trees`.
@@ -60,10 +59,6 @@ class QueryExecutor {
     std::vector<QueryNode*> nodes;
     MergedAggregationResult result;
   };
-  struct FetchCall {
-    QueryNode* root = nullptr;
-    RecordsResult result;
-  };
 
   Budget* budget() const { return options_.budget.get(); }
 
@@ -83,18 +78,12 @@ class QueryExecutor {
   Status ProcessStage();
   Status CompleteNode(QueryNode* node, std::vector<ScoredRecord> hits);
 
-  // Fetches the records of the hits that have none yet. Returns false if one is missing or newer
-  // than its hit.
-  Task<bool> FetchRecords();
-  void SendFetches(WaitGroup* calls);
-  StatusOr<bool> AttachRecords();
-  // Prepares to run all stages again, reading the records together with the hits.
-  void ResetForInlineRecords();
+  // Fetches the records of the hits that have none yet.
+  Task<> FetchRecords();
   StatusOr<SearchResult> TakeResults();
 
   const std::vector<PointId>& ReferencedIds(const QueryNode& node) const;
-  // Returns the filter that the node's hits must match, including the filters of its ancestors and
-  // prefetches.
+  // Returns the filter that the node's hits must match, including the filters of its ancestors.
   FilterRef FilterOf(const QueryNode& node) const;
   Select SelectFor(const QueryNode& node) const;
 
@@ -111,13 +100,12 @@ class QueryExecutor {
   PayloadSchema payload_schema_;
   // For each query, the points that it specifies by id. They are excluded from its results.
   std::vector<std::vector<PointId>> referenced_ids_;
-  bool reads_records_inline_ = false;      // Set by ResetForInlineRecords.
-  LogIndex first_read_index_{UINT64_MAX};  // The lowest SearchResult::read_index.
+  // Whether to read the records with the hits. Without views, they might change before a fetch.
+  bool reads_records_inline_ = options_.views == nullptr;
 
   std::vector<IdfCall> idf_calls_;
   std::vector<SearchCall> searches_;
   std::vector<ScrollCall> scrolls_;
-  std::vector<FetchCall> fetches_;
   SearchResult result_;
 
   // Charges against the request's memory budget: for the vectors looked up by point id, for the

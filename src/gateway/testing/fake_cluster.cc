@@ -127,6 +127,7 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
   }
 
   void Compact(cluster::CompactRequest request, Callback<cluster::CompactResult> done) override {
+    if (request.route.shard == ShardId()) return done(cluster::CompactResult());
     if (const Status fault = TakeFault(request.route.shard); !fault.ok()) return done(fault);
     done(cluster::CompactResult());
   }
@@ -199,7 +200,7 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
         status = shard->faults.front().status;
         shard->faults.pop_front();
       } else if (shard != nullptr) {
-        response.read_index = LogIndex(cluster_.ReplicaStateFor(node_, request.read, shard).index);
+        cluster_.ReplicaStateFor(node_, request.read, shard);
         before = std::exchange(shard->before_read, nullptr);
       }
     }
@@ -210,10 +211,18 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
       MutexLock lock(cluster_.mutex_);
       if (Shard* shard = cluster_.FindShard(node_, request.route, false, &status);
           shard != nullptr) {
-        const State& state = cluster_.ReplicaStateFor(node_, request.read, shard);
-        response.seen_index = LogIndex(state.index);
-        fill(shard->config, state, &response);
-        after = std::exchange(shard->after_read, nullptr);
+        const State* state = &cluster_.ReplicaStateFor(node_, request.read, shard);
+        response.seen_index = request.read.view_index.value_or(LogIndex(state->index));
+        const std::pair view(node_, response.seen_index);
+        if (response.seen_index != LogIndex(state->index))
+          state = shard->pinned.contains(view) ? &shard->pinned.at(view) : nullptr;
+        if (state == nullptr) {
+          status = ViewLostError("no such view");
+        } else {
+          if (request.read.view_lease != ViewLease::kNone) shard->pinned.try_emplace(view, *state);
+          fill(shard->config, *state, &response);
+          after = std::exchange(shard->after_read, nullptr);
+        }
       }
     }
     if (!status.ok()) return done(status);
@@ -281,6 +290,7 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
 FakeCluster::FakeCluster(int node_count) {
   auto map = std::make_shared<cluster::ClusterMap>();
   map->version = 1;
+  map->cluster_version = kClusterVersionMax;
   map->cluster_id = "fake";
   for (int i = 1; i <= node_count; ++i) {
     map->nodes.emplace_back().node = NodeId(static_cast<uint64_t>(i));
@@ -321,6 +331,11 @@ std::unique_ptr<Gateway> FakeCluster::NewGateway(Runtime& runtime) {
 void FakeCluster::Inject(ShardId shard, Fault fault, int times) {
   MutexLock lock(mutex_);
   for (int i = 0; i < times; ++i) shards_.at(shard).faults.push_back(fault);
+}
+
+void FakeCluster::DropViews(ShardId shard) {
+  MutexLock lock(mutex_);
+  shards_.at(shard).pinned.clear();
 }
 
 void FakeCluster::AfterRead(ShardId shard, std::function<void()> callback) {

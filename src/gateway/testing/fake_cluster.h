@@ -45,6 +45,8 @@ class FakeCluster final : public cluster::PlacementApi {
   // Stops the shard's replicas on all nodes except `node` from applying writes. A frozen replica
   // catches up when a read requires newer data.
   void FreezeOtherReplicas(ShardId shard, NodeId node);
+  // Makes the shard's replicas forget their pinned views, as a restart does.
+  void DropViews(ShardId shard);
   // Makes `leader` the shard's leader. Writes to other nodes fail with NOT_LEADER and a leader
   // hint.
   void SetLeader(ShardId shard, NodeId leader);
@@ -105,6 +107,7 @@ class FakeCluster final : public cluster::PlacementApi {
     CollectionConfig config;
     State state;
     std::map<NodeId, State> frozen;  // The state of each frozen replica.
+    std::map<std::pair<NodeId, LogIndex>, State> pinned;
     // The result of each applied write, keyed by session id and sequence number.
     std::map<std::pair<uint64_t, uint64_t>, StatusOr<WriteResult>> session_table;
     std::deque<Fault> faults;

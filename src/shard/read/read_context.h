@@ -28,6 +28,7 @@ class ReadContext {
 
   ShardState& state() const { return state_; }
   const ReadView& view() const { return *view_; }
+  const ReadViewPtr& shared_view() const { return view_; }
   NumberReader& numbers() { return numbers_; }
 
   // Returns null if the view has no such index.

@@ -26,13 +26,13 @@ Compaction::Compaction(Shard* shard, std::atomic<bool>* cancelled)
       runtime_(*state_->indexes.context().environment.runtime),
       cancelled_(cancelled) {}
 
-Status Compaction::Run() {
+Status Compaction::Run(Duration view_wait_max) {
   VECTRON_RETURN_IF_ERROR(Begin());
   Status status = garbage_.empty() ? OkStatus() : PurgeIndexes();
   // Purge the store even if that failed, because it may free enough disk space for the next try.
   VECTRON_RETURN_IF_ERROR(CheckActive());
   status.Update(state_->database().Flush());
-  if (!garbage_.empty()) status.Update(PurgeStore());
+  if (!garbage_.empty()) status.Update(PurgeStore(view_wait_max));
   VECTRON_RETURN_IF_ERROR(CheckActive());
   return state_->RecordIfCorrupt(status);
 }
@@ -112,10 +112,17 @@ Status Compaction::Relocate(size_t field_number, std::span<const Number> numbers
   return state_->Commit(&stage);
 }
 
-Status Compaction::PurgeStore() {
+Status Compaction::PurgeStore(Duration view_wait_max) {
   storage::Database& database = state_->database();
-  VECTRON_RETURN_IF_ERROR(
-      WaitUntil([&]() -> StatusOr<bool> { return !database.HasSnapshotBefore(store_sequence_); }));
+  // A read that is still running may pin its view at any time, so this is called repeatedly.
+  const auto drop_overdue_views = [this, index = state_->view()->applied(),
+                                   deadline = runtime_.Now() + view_wait_max] {
+    if (runtime_.Now() >= deadline) state_->pinned_views.DropUpTo(index);
+  };
+  VECTRON_RETURN_IF_ERROR(WaitUntil([&]() -> StatusOr<bool> {
+    drop_overdue_views();
+    return !database.HasSnapshotBefore(store_sequence_);
+  }));
   for (const storage::Family family :
        {Store::kVectors, Store::kPoints, Store::kIdSets, Store::kNumbers}) {
     if (family == Store::kVectors && garbage_.vector_count == 0) continue;
@@ -124,6 +131,7 @@ Status Compaction::PurgeStore() {
   // The old files stay on disk while reads are using them, so wait until they are deleted.
   VECTRON_ASSIGN_OR_RETURN(std::set<std::string> remaining, database.ListNonLiveFiles());
   return WaitUntil([&]() -> StatusOr<bool> {
+    drop_overdue_views();
     MutexLock lock(state_->scrub_mutex);  // A deleted file stays on disk while a scrub reads it.
     VECTRON_ASSIGN_OR_RETURN(const std::set<std::string> unused, database.ListNonLiveFiles());
     std::erase_if(remaining, [&](const std::string& path) { return !unused.contains(path); });

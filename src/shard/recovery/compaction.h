@@ -28,11 +28,12 @@ class Compaction {
   // Both arguments must outlive this object. Any thread may set `cancelled`.
   Compaction(Shard* shard, std::atomic<bool>* cancelled);
 
-  // Takes time proportional to the shard's size. Returns:
+  // Takes time proportional to the shard's size. Pinned views keep garbage, so it waits up to
+  // `view_wait_max` for their leases to end, and then drops them. Returns:
   // - CANCELLED if `cancelled` is set.
   // - DISK_FULL if there is too little free space to rewrite the next batch of RocksDB files.
   // - UNAVAILABLE if the replica restores a Raft snapshot during the compaction.
-  Status Run();
+  Status Run(Duration view_wait_max = {});
   // The index of the last log entry that the compaction covers. Valid after Run. The shard is
   // durable at least up to this index.
   LogIndex index() const { return log_index_; }
@@ -45,7 +46,7 @@ class Compaction {
   Status RemoveDeletedVectors(DenseIndex& index);
   Status Defragment(DenseIndex& index);
   Status Relocate(size_t field_number, std::span<const uint64_t> numbers);
-  Status PurgeStore();
+  Status PurgeStore(Duration view_wait_max);
   // Removes those from `old_index_files_` that are gone or still belong to an index.
   Status ForgetDeletedIndexFiles();
   Status CheckActive() const;
