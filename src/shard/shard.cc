@@ -354,6 +354,7 @@ void Shard::UnloadDenseIndexes(ShardState& state) const {
     }
     state.PublishIndexes();
   }
+  state.pinned_views.DropUpTo(state.view()->applied());
   const Deadline deadline = environment_.runtime->Now() + kUnloadTimeout;
   for (const std::weak_ptr<Index>& index : unloaded) {
     while (!index.expired() && environment_.runtime->Now() < deadline)
@@ -362,7 +363,8 @@ void Shard::UnloadDenseIndexes(ShardState& state) const {
   ReleaseFreeHeap();
 }
 
-Status Shard::Read(absl::FunctionRef<Status(ShardReader&)> read) const {
+Status Shard::Read(absl::FunctionRef<Status(ShardReader&)> read, std::optional<LogIndex> view_index,
+                   ViewLease lease) const {
   auto waiting = ReadContext::Waiting::kIfCheaper;
   for (int attempt = 1;; ++attempt) {
     VECTRON_ASSIGN_OR_RETURN(const ShardLoader::Current now, loader_->OpenStore(User::kClient));
@@ -372,14 +374,22 @@ Status Shard::Read(absl::FunctionRef<Status(ShardReader&)> read) const {
         !now.has_indexes() && now.summary->stats.index_bytes >= options_.large_index_bytes;
     // If this fails, the read finds out whether it needs the indexes.
     if (!now.has_indexes() && !is_deferred) Load(Residency::kLoaded).IgnoreError();
+    ReadViewPtr view = current->view();
+    const bool is_old = view_index.has_value() && *view_index != view->applied();
+    if (is_old) view = current->pinned_views.Find(*view_index);
+    if (view == nullptr) return ViewLostError("the state in which the read began is gone");
+    // A query that has restarted scans payloads, instead of restarting for each further index.
+    if (is_old && lease == ViewLease::kLong) waiting = ReadContext::Waiting::kIfRequired;
     std::vector<std::string> awaited;
     {
-      ReadContext context(current.get(), current->view(), waiting);
+      ReadContext context(current.get(), std::move(view), waiting);
       VECTRON_RETURN_IF_ERROR(current->CheckServeable(context.view()));
       ShardReader reader(&context);
       const Status status = read(reader);
       const bool was_damaged = !status.ok() && ReplaceDamagedIndexes(*current, context.view());
       if (was_damaged || context.has_missed_index()) (is_deferred ? loads_ : indexer_).Start();
+      if (status.ok() && lease != ViewLease::kNone)
+        current->pinned_views.Pin(context.shared_view(), lease, environment_.runtime->Now());
       if (status.ok()) return status;
       if (!was_damaged && context.awaited().empty()) return current->RecordIfCorrupt(status);
       if (is_deferred) return LoadingError(loader_->index_load_status());
@@ -389,6 +399,7 @@ Status Shard::Read(absl::FunctionRef<Status(ShardReader&)> read) const {
     }
     const Status caught_up = CatchUp(*current, awaited);
     VECTRON_RETURN_IF_ERROR(CheckBudget());
+    if (is_old && caught_up.ok()) return ViewLostError("an index was built during the read");
     if (!caught_up.ok() || attempt + 2 >= kReadAttemptsMax)
       waiting = ReadContext::Waiting::kIfRequired;
   }
@@ -600,6 +611,7 @@ void Shard::Tick() {
     store_checked_at_ = now;
     return;
   }
+  current->pinned_views.DropExpired(now);
   if (!current->CorruptionStatus().ok() || !CheckOnStore(*current, now)) return;
   if (!IsFillDurable()) flushes_.Start();
   if (!loaded.has_indexes()) return;
