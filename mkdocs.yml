@@ -61,6 +61,7 @@ nav:
       - guides/import-export.md
       - guides/embedding.md
       - guides/filtering.md
+      - guides/full-text-search.md
       - guides/hybrid-search.md
       - guides/tuning-search.md
       - guides/quantization.md

@@ -28,6 +28,8 @@ vectron_library(vectron_gateway
     query/query_dispatch.cc
     query/query_executor.cc
     query/query_plan.cc
+    query/text_plan.cc
+    query/text_search.cc
     query/vector_lookup.cc
     read_requests.cc
     replica_selector.cc

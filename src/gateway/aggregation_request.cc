@@ -4,6 +4,7 @@
 #include <map>
 
 #include "gateway/retry.h"
+#include "model/cluster_version.h"
 #include "model/payload/filter_index_options.h"
 #include "model/validation.h"
 
@@ -53,6 +54,11 @@ Status AggregationOperation::Validate(const cluster::CollectionInfo& info, const
   return ValidateAggregation(info.config, query_);
 }
 
+Status AggregationOperation::RequireFeatures(ClusterVersion version) const {
+  const bool counts_terms = std::holds_alternative<TermAggregation>(query_.spec);
+  return counts_terms ? RequireFeature(kTextSearch, version) : OkStatus();
+}
+
 void AggregationOperation::Begin(Core&, const CollectionView& collection) {
   sent_query_ = query_;
   AddIndexOptions(collection->payload_schema, &sent_query_.filter);
@@ -96,6 +102,7 @@ void AggregationOperation::Finish(Core&, const std::vector<Part<AggregationOpera
   std::map<AggregationValue, uint64_t> counts;
   for (const Part<AggregationOperation>* part : parts) {
     result.aggregation.point_count += part->outcome->aggregation.point_count;
+    result.aggregation.length_sum += part->outcome->aggregation.length_sum;
     for (const auto& [value, count] : part->outcome->aggregation.counts) counts[value] += count;
   }
   result.aggregation.counts.assign(counts.begin(), counts.end());

@@ -21,6 +21,7 @@ class AggregationOperation : public BroadcastRead {
     return strict.CheckAggregation(query_);
   }
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
+  Status RequireFeatures(ClusterVersion version) const;
   void Begin(Core& core, const CollectionView& collection);
   void Send(cluster::WorkerApi& worker, const Part<AggregationOperation>& part, Deadline deadline,
             Callback<cluster::AggregationResponse> done) const;

@@ -154,6 +154,8 @@ struct SearchResult {
   // each hit, which describes the root. A query with an error has no hits.
   std::map<size_t, std::vector<PrefetchResult>> prefetch_results = {};
   std::map<size_t, QueryError> errors = {};
+  // For each query that requested them, the highlights of each hit.
+  std::map<size_t, std::vector<std::vector<Highlight>>> highlights = {};
   // If one shard found all hits, they reflect at least this index of its log.
   std::optional<LogIndex> read_index = {};
 };

@@ -16,6 +16,7 @@
 #include "gateway/query/distance_matrix.h"
 #include "gateway/query/query_dispatch.h"
 #include "gateway/query/query_plan.h"
+#include "gateway/query/text_search.h"
 #include "gateway/read_requests.h"
 #include "gateway/strict_mode.h"
 #include "gateway/tenancy.h"
@@ -507,9 +508,11 @@ class GatewayImpl final : public Gateway {
 
   // Replaces the texts in `request` with vectors, and then calls run(request, options, done).
   template <typename T, typename Request, typename Run>
-  void EmbedAndRun(const std::string& collection, const Request& original, RequestOptions options,
-                   const Run& run, Callback<T> done) {
+  void EmbedAndRun(const std::string& collection, const cluster::CollectionInfo& info,
+                   const Request& original, RequestOptions options, const Run& run,
+                   Callback<T> done) {
     auto request = std::make_unique<Request>(original);
+    ResolveTextQueries(info, request.get());
     std::vector<TextSlot> slots;
     TakeTexts(request.get(), &slots);
     if (slots.empty()) return run(std::move(*request), std::move(options), std::move(done));
@@ -539,7 +542,7 @@ class GatewayImpl final : public Gateway {
           [&](const StrictModeChecker& strict) { return check(strict, request); });
       if (!allowed.ok()) return finish(allowed);
       stage.origin = RequestOptions::Origin::kInternalRead;
-      EmbedAndRun(collection, request, std::move(stage), run, std::move(finish));
+      EmbedAndRun(collection, *view->info, request, std::move(stage), run, std::move(finish));
     };
     ReadWithCheckedCatalog<T>(&core_, std::move(options), std::move(attempt))
         .Start(std::move(done));

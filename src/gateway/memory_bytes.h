@@ -22,6 +22,11 @@ inline size_t MemoryBytes(const QueryVector& vector) {
 inline size_t MemoryBytes(const SearchQuery& query) {
   size_t bytes = query.filter.ByteSize() + query.vector.size() * sizeof(float) +
                  query.indices.size() * sizeof(uint32_t);
+  if (query.text.has_value()) {
+    for (const TextScoring::Field& field : query.text->fields) {
+      for (const auto& term : field.terms) bytes += sizeof(term) + term.first.size();
+    }
+  }
   if (!query.examples.has_value()) return bytes;
   for (const QueryVector& vector : query.examples->positives) bytes += MemoryBytes(vector);
   for (const QueryVector& vector : query.examples->negatives) bytes += MemoryBytes(vector);
@@ -59,6 +64,7 @@ inline size_t MemoryBytes(const PrefetchResult& r) { return sizeof(r) + MemoryBy
 inline size_t MemoryBytes(const SearchResult& r) {
   size_t bytes = MemoryBytes(r.results);
   for (const auto& query : r.prefetch_results) bytes += MemoryBytes(query.second);
+  for (const auto& query : r.highlights) bytes += MemoryBytes(query.second);
   return bytes;
 }
 inline size_t MemoryBytes(const RecordsResult& r) { return MemoryBytes(r.records); }

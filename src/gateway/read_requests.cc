@@ -292,8 +292,10 @@ Status SearchOperation::Validate(const cluster::CollectionInfo& info, const Limi
 }
 
 Status SearchOperation::RequireFeatures(ClusterVersion version) const {
-  for (const SearchQuery& query : queries_)
+  for (const SearchQuery& query : queries_) {
     VECTRON_RETURN_IF_ERROR(RequireSettings(query.params, version));
+    if (query.text.has_value()) VECTRON_RETURN_IF_ERROR(RequireFeature(kTextSearch, version));
+  }
   return OkStatus();
 }
 
@@ -391,8 +393,10 @@ void SearchOperation::Merge(const std::vector<Part<SearchOperation>*>& parts,
     for (Part<SearchOperation>* part : parts) {
       if (part->outcome.ok()) lists.push_back(&part->outcome->results[i]);
     }
-    const VectorConfig& vector = **FindVectorConfig(config, queries_[i].vector_name);
-    result->results[i] = MergeTopK(lists, queries_[i].k, ScoreOrderOf(queries_[i], vector.metric));
+    const SearchQuery& query = queries_[i];
+    const Metric metric =
+        query.text ? Metric::kDot : (*FindVectorConfig(config, query.vector_name))->metric;
+    result->results[i] = MergeTopK(lists, query.k, ScoreOrderOf(query, metric));
   }
 }
 

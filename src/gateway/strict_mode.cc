@@ -47,7 +47,7 @@ bool IndexSupports(const PayloadIndex& index, const ValuePredicate& predicate) {
     }
     if (text->kind == MatchText::Kind::kSubstring) return index.type == Type::kKeyword;
     if (index.type != Type::kText) return false;
-    return text->kind != MatchText::Kind::kPhrase || index.text.phrase_matching.value_or(false);
+    return text->kind != MatchText::Kind::kPhrase || index.text.supports_phrases();
   }
   if (std::holds_alternative<NumberRange>(predicate)) {
     return index.type == Type::kFloat ||

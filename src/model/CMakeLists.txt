@@ -22,8 +22,11 @@ vectron_library(vectron_model
     tenant.cc
     text/analysis_json.cc
     text/bm25.cc
+    text/highlight.cc
     text/ngrams.cc
+    text/segmenter.cc
     text/stopwords.cc
+    text/term_pattern.cc
     text/text_analyzer.cc
     text/unicode.cc
     validation.cc
@@ -50,6 +53,9 @@ vectron_test(model_test
     select_test.cc
     settings_reflection_test.cc
     text/bm25_test.cc
+    text/highlight_test.cc
+    text/segmenter_test.cc
+    text/term_pattern_test.cc
     text/text_analyzer_test.cc
     validation_test.cc
     vector_config_codec_test.cc

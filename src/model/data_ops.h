@@ -8,8 +8,10 @@
 
 #include "base/ids.h"
 #include "model/payload/filter_ref.h"
+#include "model/payload/index.h"
 #include "model/payload/path.h"
 #include "model/point.h"
+#include "model/text/term_pattern.h"
 #include "vectron/model/search.pb.h"
 
 // Shard read and write operations, as plain value types. The gateway builds them, the worker
@@ -207,6 +209,28 @@ struct ExampleScoring {
   std::vector<float> weights = {};  // kWeightedSum only: one per positive, of any sign.
 };
 
+// Identifies a text index. Shards do not store the definitions of indexes.
+struct IndexedText {
+  PayloadPath path;
+  TextAnalysis analysis;
+};
+
+inline constexpr size_t kTextFieldsMax = 16;
+inline constexpr size_t kTermPatternsMax = 32;
+
+// Scores a point by BM25: the sum of weight * f * (k + 1) / (f + k * (1 - b + b * length /
+// average_length)) over the terms that it has, where f is the term's frequency in the field.
+struct TextScoring {
+  struct Field {
+    IndexedText index;
+    float average_length = 1;
+    std::vector<std::pair<std::string, float>> terms;  // With positive weights, which include IDF.
+  };
+  std::vector<Field> fields;
+  float k = 0;
+  float b = 0;
+};
+
 struct SearchQuery {
   std::string vector_name;  // Empty for the default vector field.
   std::vector<float> vector;
@@ -229,6 +253,8 @@ struct SearchQuery {
   std::vector<uint32_t> indices = {};  // Indices of `vector`, if it is sparse.
   // If set, points are scored against these examples instead of only against `vector`.
   std::optional<ExampleScoring> examples = {};
+  // If set, points are scored by their text, and the members about vectors are unused.
+  std::optional<TextScoring> text = {};
 };
 
 // Describes how a shard executed a search.
@@ -326,6 +352,13 @@ struct SparseIndexAggregation {
   std::string vector_name;
   std::vector<uint32_t> indices;  // In ascending order.
 };
+// Counts the points whose text has each of `terms`, and each of the first terms that match a
+// pattern (see FindTerms).
+struct TermAggregation {
+  IndexedText index;
+  std::vector<std::string> terms = {};
+  std::vector<TermPattern> patterns = {};
+};
 // Counts the ids in stored id sets.
 struct IdSetAggregation {
   std::string name;  // Empty selects all sets.
@@ -336,20 +369,24 @@ struct TenantAggregation {
   uint32_t limit = 100;
 };
 struct AggregationQuery {
-  std::variant<FieldAggregation, SparseIndexAggregation, IdSetAggregation, TenantAggregation> spec;
+  std::variant<FieldAggregation, SparseIndexAggregation, TermAggregation, IdSetAggregation,
+               TenantAggregation>
+      spec;
   FilterRef filter = {};  // Must be empty for the last two.
 };
 // uint64_t is used only for integers above INT64_MAX.
 using AggregationValue = std::variant<std::string, int64_t, bool, uint64_t>;
 struct AggregationResult {
   // Number of points that match the filter. A SparseIndexAggregation counts only the points that
-  // have a vector in the field `vector_name`.
+  // have a vector in the field `vector_name`, and a TermAggregation those that have a term.
   uint64_t point_count = 0;
   // For a FieldAggregation, sorted by descending count and then by value. For a
   // SparseIndexAggregation, one entry per element of `indices`, in the same order. For an
-  // IdSetAggregation, sorted by set name.
+  // IdSetAggregation or a TermAggregation, sorted by set name or term, without zero counts of
+  // terms.
   std::vector<std::pair<AggregationValue, uint64_t>> counts;
   std::vector<TenantUsage> tenants = {};  // For a TenantAggregation.
+  uint64_t length_sum = 0;                // For a TermAggregation, the total length of the texts.
 };
 
 enum class Consistency {

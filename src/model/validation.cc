@@ -12,6 +12,7 @@
 #include "base/json_object.h"
 #include "model/payload/filter.h"
 #include "model/settings_reflection.h"
+#include "model/text/analysis_json.h"
 #include "model/vector_values.h"
 #include "model/write_op.h"
 
@@ -411,6 +412,38 @@ bool HasTarget(const SearchQuery& query) {
   return !query.examples.has_value() || query.examples->kind == ExampleScoring::Kind::kDiscover;
 }
 
+Status ValidateVectorQuery(const CollectionConfig& config, const SearchQuery& query) {
+  VECTRON_ASSIGN_OR_RETURN(const VectorConfig* vector, FindVectorConfig(config, query.vector_name));
+  Status status =
+      HasTarget(query) ? ValidateValues(*vector, query.vector, query.indices) : OkStatus();
+  if (status.ok() && query.examples.has_value()) {
+    status = ValidateExamples(*vector, *query.examples);
+  }
+  return status.ok() ? status : Annotate(status, VectorLabel(query.vector_name));
+}
+
+Status ValidateIndexedText(IndexedText index) { return NormalizeTextAnalysis(&index.analysis); }
+
+Status ValidateTextScoring(const TextScoring& text) {
+  if (!(text.k >= 0 && text.k <= 1e6F)) {
+    return InvalidArgument(fmt::format("bm25.k is {}, but must be from 0 to 1000000", text.k));
+  }
+  if (!(text.b >= 0 && text.b <= 1)) {
+    return InvalidArgument(fmt::format("bm25.b is {}, but must be from 0 to 1", text.b));
+  }
+  if (text.fields.size() > kTextFieldsMax) return InvalidArgument("too many text fields");
+  const auto is_positive = [](float value) { return value > 0 && std::isfinite(value); };
+  for (const TextScoring::Field& field : text.fields) {
+    VECTRON_RETURN_IF_ERROR(ValidateIndexedText(field.index));
+    const auto has_weight = [&](const auto& term) { return is_positive(term.second); };
+    if (!is_positive(field.average_length) ||
+        !std::all_of(field.terms.begin(), field.terms.end(), has_weight)) {
+      return InvalidArgument("the weights and the average length of a text must be positive");
+    }
+  }
+  return OkStatus();
+}
+
 }  // namespace
 
 Status ValidateWrite(const CollectionConfig& config, const WriteOp& op, const Limits& limits) {
@@ -419,20 +452,15 @@ Status ValidateWrite(const CollectionConfig& config, const WriteOp& op, const Li
 }
 
 Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query) {
-  VECTRON_ASSIGN_OR_RETURN(const VectorConfig* vector, FindVectorConfig(config, query.vector_name));
-  Status status =
-      HasTarget(query) ? ValidateValues(*vector, query.vector, query.indices) : OkStatus();
-  if (status.ok() && query.examples.has_value()) {
-    status = ValidateExamples(*vector, *query.examples);
-  }
-  if (!status.ok()) return Annotate(status, VectorLabel(query.vector_name));
+  VECTRON_RETURN_IF_ERROR(query.text.has_value() ? ValidateTextScoring(*query.text)
+                                                 : ValidateVectorQuery(config, query));
   if (query.k == 0) return InvalidArgument("k is 0, it must be at least 1");
   VECTRON_RETURN_IF_ERROR(ValidateSearchParams(query.params));
   VECTRON_RETURN_IF_ERROR(CheckFilterLimits(query.filter.size_stats()));
   if (!query.after.has_value()) return OkStatus();
   if (query.offset > 0) return InvalidArgument("offset and after cannot be combined");
   if (!std::isfinite(query.after->score)) return InvalidArgument("after: the score is not finite");
-  status = ValidateId(query.after->id);
+  const Status status = ValidateId(query.after->id);
   return status.ok() ? status : Annotate(status, "after");
 }
 
@@ -471,6 +499,10 @@ Status ValidateAggregation(const CollectionConfig& config, const AggregationQuer
   VECTRON_RETURN_IF_ERROR(CheckFilterLimits(query.filter.size_stats()));
   if (std::holds_alternative<TenantAggregation>(query.spec) && !config.is_multitenant)
     return NotMultitenantError(config.name);
+  if (const auto* terms = std::get_if<TermAggregation>(&query.spec)) {
+    if (terms->patterns.size() > kTermPatternsMax) return InvalidArgument("too many term patterns");
+    return ValidateIndexedText(terms->index);
+  }
   const auto* spec = std::get_if<SparseIndexAggregation>(&query.spec);
   if (spec == nullptr) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const VectorConfig* vector, FindVectorConfig(config, spec->vector_name));

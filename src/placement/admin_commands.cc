@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "model/cluster_version.h"
 #include "model/payload/path.h"
 #include "placement/resharding_planner.h"
 #include "placement/shard_recovery.h"
@@ -144,11 +145,14 @@ StatusOr<AdminPlan> PlanChange(const cluster::PublishCollection& change, const C
   return AdminPlan{change, {}};
 }
 
-StatusOr<AdminPlan> PlanChange(const cluster::SetPayloadIndex& change, const ClusterView&) {
+StatusOr<AdminPlan> PlanChange(const cluster::SetPayloadIndex& change, const ClusterView& view) {
   SetPayloadIndex command = change;
   VECTRON_RETURN_IF_ERROR(PayloadPath::Parse(command.field).status());
   if (command.index.has_value()) {
     VECTRON_RETURN_IF_ERROR(NormalizePayloadIndex(&*command.index));
+    if (command.index->text.scoring) {
+      VECTRON_RETURN_IF_ERROR(RequireFeature(kTextSearch, view.catalog().cluster_version));
+    }
   }
   return AdminPlan{std::move(command), {}};
 }

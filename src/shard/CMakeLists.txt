@@ -30,6 +30,7 @@ vectron_library(vectron_shard
     read/read_context.cc
     read/read_view.cc
     read/shard_reader.cc
+    read/term_counts.cc
     read/value_lookup.cc
     read/vector_search.cc
     recovery/compaction.cc

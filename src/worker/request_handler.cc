@@ -122,8 +122,8 @@ bool IsSmall(const cluster::SearchRequest& request, const CollectionConfig& coll
   for (const SearchQuery& query : request.queries) {
     if (query.params.exact() || query.examples.has_value() || !query.filter.empty()) return false;
     if (query.params.ignore_quantization() || query.params.oversampling() > 1) return false;
-    // The cost of a sparse search depends on its posting lists, not on k.
-    if (!query.indices.empty()) return false;
+    // The cost of a sparse or text search depends on its posting lists, not on k.
+    if (!query.indices.empty() || query.text.has_value()) return false;
     candidates += std::max(query.k, query.params.ef());
     if (query.params.ef() == 0) candidates += EfOf(collection, request, query);
   }

@@ -157,8 +157,13 @@ Status ConvertQuery(const pb::Query& in, QueryTree* tree) {
     case pb::Query::kSample:
       query = gateway::SampleQuery{};
       return pb::Sample_IsValid(in.sample()) ? OkStatus() : InvalidArgument("unknown sample");
-    case pb::Query::kText:
-      return MakeError(Reason::kUnsupported, "text queries are not supported");
+    case pb::Query::kText: {
+      gateway::TextQuery text{.text = in.text().query()};
+      if (in.text().bm25().has_k()) text.k = in.text().bm25().k();
+      if (in.text().bm25().has_b()) text.b = in.text().bm25().b();
+      query = std::move(text);
+      return OkStatus();
+    }
     case pb::Query::VARIANT_NOT_SET:
       break;
   }

@@ -39,6 +39,7 @@ vectron_library(vectron_api_rest
     qdrant_json/settings_json.cc
     qdrant_json/status_json.cc
     qdrant_json/tenant_json.cc
+    qdrant_json/text_json.cc
     qdrant_json/vector_json.cc
     qdrant_json/write_json.cc
     group_routes.cc

@@ -8,11 +8,13 @@
 #include "api/rest/qdrant_json/collection_json.h"
 #include "api/rest/qdrant_json/payload_index_json.h"
 #include "api/rest/qdrant_json/settings_json.h"
+#include "api/rest/qdrant_json/text_json.h"
 #include "api/rest/rest_api.h"
 #include "api/rest/write_result.h"
 #include "gateway/cluster_change.h"
 #include "gateway/collection_requests.h"
 #include "gateway/settings_change.h"
+#include "model/payload/filter_index_options.h"
 #include "model/payload/json_writer.h"
 
 namespace vectron::api::rest {
@@ -143,6 +145,19 @@ void DeleteFieldIndex(const RestContext& context, const CallPtr& call) {
       MakeSchemaChangeCallback(call));
 }
 
+void AnalyzeText(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, const Deadline deadline, ParseDeadline(context, call));
+  VECTRON_ASSIGN_OR_SEND(call, const AnalyzeRequest request, ParseAnalyze(call->request().body));
+  const auto analyze = [call, request](const cluster::CollectionInfo& info) {
+    if (!request.field) return call->SendOk(WriteAnalysis(request.text, request.analysis));
+    VECTRON_ASSIGN_OR_SEND(call, const IndexedText index,
+                           RequireTextIndex(info.payload_schema, *request.field));
+    call->SendOk(WriteAnalysis(request.text, index.analysis));
+  };
+  call->session()->FindCollection(call->param(0), {.deadline = deadline},
+                                  OnSuccess<cluster::CollectionInfo>(call, analyze));
+}
+
 void CollectionExists(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const Deadline deadline, ParseDeadline(context, call));
   call->session()->FindCollection(
@@ -181,6 +196,7 @@ void AddCollectionRoutes(const RestContext& context, Router* router) {
   add("PUT", "/collections/{collection_name}/index", RouteBody::kJson, CreateFieldIndex);
   add("DELETE", "/collections/{collection_name}/index/{field_name}", RouteBody::kNone,
       DeleteFieldIndex);
+  add("POST", "/collections/{collection_name}/analyze", RouteBody::kJson, AnalyzeText);
 }
 
 }  // namespace vectron::api::rest

@@ -43,11 +43,13 @@ Status WriteHits(const ParsedQuery& query, const gateway::SearchResult& result, 
   json->Begin('[');
   const std::vector<ScoredRecord>& hits = result.results[index];
   const auto reported = result.prefetch_results.find(index);
+  const auto marked = result.highlights.find(index);
   for (size_t i = 0; i < hits.size(); ++i) {
+    const auto* highlights = marked != result.highlights.end() ? &marked->second[i] : nullptr;
     const auto* prefetches =
         reported != result.prefetch_results.end() ? &reported->second[i] : nullptr;
     VECTRON_RETURN_IF_ERROR(
-        WriteScoredRecord(hits[i], query.payload, query.vectors, json, prefetches));
+        WriteScoredRecord(hits[i], query.payload, query.vectors, json, prefetches, highlights));
   }
   json->End(']');
   if (const auto error = result.errors.find(index); error != result.errors.end()) {

@@ -7,6 +7,7 @@
 #include <variant>
 #include <vector>
 
+#include "model/payload/index_message.h"
 #include "model/write_codec.h"
 
 namespace vectron::cluster {
@@ -155,6 +156,44 @@ Status Unpack(const peer::ExampleScoring& message, ExampleScoring* out) {
   return UnpackAll(message.negatives(), &out->negatives);
 }
 
+void Pack(const IndexedText& index, peer::IndexedText* out) {
+  out->set_path(index.path.ToString());
+  FillTextAnalysis(index.analysis, out->mutable_analysis());
+}
+
+Status Unpack(const peer::IndexedText& message, IndexedText* out) {
+  out->analysis = ToTextAnalysis(message.analysis());
+  VECTRON_ASSIGN_OR_RETURN(out->path, PayloadPath::Parse(message.path()));
+  return OkStatus();
+}
+
+void Pack(const TextScoring& text, peer::TextScoring* out) {
+  out->set_k(text.k);
+  out->set_b(text.b);
+  for (const TextScoring::Field& field : text.fields) {
+    peer::TextScoring::Field* const packed = out->add_fields();
+    Pack(field.index, packed->mutable_index());
+    packed->set_average_length(field.average_length);
+    for (const auto& [term, weight] : field.terms) {
+      peer::TextScoring::Term* const entry = packed->add_terms();
+      entry->set_text(term);
+      entry->set_weight(weight);
+    }
+  }
+}
+
+Status Unpack(const peer::TextScoring& message, TextScoring* out) {
+  out->k = message.k();
+  out->b = message.b();
+  for (const peer::TextScoring::Field& packed : message.fields()) {
+    TextScoring::Field& field = out->fields.emplace_back();
+    VECTRON_RETURN_IF_ERROR(Unpack(packed.index(), &field.index));
+    field.average_length = packed.average_length();
+    for (const auto& term : packed.terms()) field.terms.emplace_back(term.text(), term.weight());
+  }
+  return OkStatus();
+}
+
 void Pack(const SearchQuery& query, peer::SearchQuery* out) {
   if (!query.vector_name.empty()) out->set_vector_name(query.vector_name);
   PackVector(query.vector, query.indices, out->mutable_vector());
@@ -167,6 +206,7 @@ void Pack(const SearchQuery& query, peer::SearchQuery* out) {
   out->set_offset(query.offset);
   PackFilter(query.filter, out);
   if (query.examples.has_value()) Pack(*query.examples, out->mutable_examples());
+  if (query.text.has_value()) Pack(*query.text, out->mutable_text());
 }
 
 Status Unpack(const peer::SearchQuery& message, SearchQuery* out) {
@@ -184,6 +224,7 @@ Status Unpack(const peer::SearchQuery& message, SearchQuery* out) {
   }
   out->offset = message.offset();
   out->filter = UnpackFilter(message);
+  if (message.has_text()) VECTRON_RETURN_IF_ERROR(Unpack(message.text(), &out->text.emplace()));
   return message.has_examples() ? Unpack(message.examples(), &out->examples.emplace()) : OkStatus();
 }
 
@@ -587,6 +628,15 @@ void ToProto(const AggregationRequest& value, peer::AggregationRequest* out) {
     peer::AggregationRequest::SparseIndex* spec = out->mutable_sparse_index();
     spec->set_vector_name(sparse->vector_name);
     spec->mutable_indices()->Add(sparse->indices.begin(), sparse->indices.end());
+  } else if (const auto* terms = std::get_if<TermAggregation>(&value.query.spec)) {
+    peer::AggregationRequest::Terms* spec = out->mutable_terms();
+    Pack(terms->index, spec->mutable_index());
+    for (const std::string& term : terms->terms) spec->add_terms(term);
+    for (const TermPattern& pattern : terms->patterns) {
+      peer::AggregationRequest::TermPattern* const entry = spec->add_patterns();
+      entry->set_text(pattern.text);
+      entry->set_edits_max(pattern.edits_max);
+    }
   } else if (const auto* tenants = std::get_if<TenantAggregation>(&value.query.spec)) {
     out->mutable_tenants()->set_from(tenants->from);
     out->mutable_tenants()->set_limit(tenants->limit);
@@ -611,6 +661,14 @@ Status FromProto(const peer::AggregationRequest& message, AggregationRequest* ou
                                                {spec.indices().begin(), spec.indices().end()}};
       return OkStatus();
     }
+    case peer::AggregationRequest::kTerms: {
+      auto& spec = out->query.spec.emplace<TermAggregation>();
+      spec.terms.assign(message.terms().terms().begin(), message.terms().terms().end());
+      for (const auto& pattern : message.terms().patterns()) {
+        spec.patterns.push_back({pattern.text(), pattern.edits_max()});
+      }
+      return Unpack(message.terms().index(), &spec.index);
+    }
     case peer::AggregationRequest::kIdSet:
       out->query.spec = IdSetAggregation{message.id_set().name()};
       return OkStatus();
@@ -626,6 +684,7 @@ Status FromProto(const peer::AggregationRequest& message, AggregationRequest* ou
 void ToProto(const AggregationResponse& value, peer::AggregationResponse* out) {
   PackReadHeader(value, out->mutable_header());
   out->set_point_count(value.aggregation.point_count);
+  out->set_length_sum(value.aggregation.length_sum);
   EncodeTenantUsage(value.aggregation.tenants, out->mutable_tenants());
   for (const auto& [key, count] : value.aggregation.counts) {
     peer::AggregationResponse::Count* entry = out->add_counts();
@@ -645,6 +704,7 @@ void ToProto(const AggregationResponse& value, peer::AggregationResponse* out) {
 Status FromProto(const peer::AggregationResponse& message, AggregationResponse* out) {
   UnpackReadHeader(message.header(), out);
   out->aggregation.point_count = message.point_count();
+  out->aggregation.length_sum = message.length_sum();
   out->aggregation.tenants = DecodeTenantUsage(message.tenants());
   auto& counts = out->aggregation.counts;
   counts.reserve(static_cast<size_t>(message.counts_size()));

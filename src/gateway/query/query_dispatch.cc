@@ -74,6 +74,7 @@ void AppendResults(SearchResult next, SearchResult* all) {
   for (auto& [query, error] : next.errors) all->errors[first + query] = std::move(error);
   for (auto& [query, hits] : next.prefetch_results)
     all->prefetch_results[first + query] = std::move(hits);
+  for (auto& [query, hits] : next.highlights) all->highlights[first + query] = std::move(hits);
   for (SearchResult::Explanation& explanation : next.explanations) {
     explanation.query += first;
     all->explanations.push_back(std::move(explanation));

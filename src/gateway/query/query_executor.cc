@@ -12,6 +12,7 @@
 #include "gateway/query/formula.h"
 #include "gateway/query/fusion.h"
 #include "gateway/query/mmr.h"
+#include "gateway/query/text_search.h"
 #include "gateway/query/vector_lookup.h"
 #include "gateway/query/vector_math.h"
 #include "gateway/read_requests.h"
@@ -94,7 +95,7 @@ PrefetchResult PrefetchResultOf(const QueryNode& node, const PointId& id) {
   const auto hit = node.scores.find(id);
   if (hit == node.scores.end()) return {};
   PrefetchResult result{.is_found = true};
-  if (ComparesVectors(*node.tree) || IsFusionOrFormula(*node.tree)) result.score = hit->second;
+  if (node.search.has_value() || IsFusionOrFormula(*node.tree)) result.score = hit->second;
   for (const QueryNode* prefetch : node.prefetches)
     result.inner.push_back(PrefetchResultOf(*prefetch, id));
   return result;
@@ -127,9 +128,15 @@ Task<SearchResult> QueryExecutor::Run() {
   result_.token = std::move(found.token);
   lookup_memory_ = std::move(found.memory);
   for (const auto& node : nodes_) {
-    const Status status = RunWithBudget(budget(), [&] { return PlanNode(node.get()); });
+    Status status = RunWithBudget(budget(), [&] { return PlanNode(node.get()); });
+    if (status.ok() && std::holds_alternative<TextQuery>(node->tree->query)) {
+      Task<> planning =
+          PlanTextSearch(gateway_, collection_, &payload_schema_, node.get(), options_);
+      status = co_await std::move(planning);
+    }
     if (!status.ok()) co_return AnnotateWithQueryPath(status, *node, trees_.size());
   }
+  VECTRON_CO_RETURN_IF_ERROR(SelectHighlightedFields(nodes_, &select_));
   if (!idf_calls_.empty()) VECTRON_CO_RETURN_IF_ERROR(co_await ComputeIdfWeights());
   VECTRON_CO_RETURN_IF_ERROR(co_await RunStages());
   VECTRON_CO_ASSIGN_OR_RETURN(const bool are_records_current, co_await FetchRecords());
@@ -257,7 +264,8 @@ Status QueryExecutor::FuseOrRescore(QueryNode* node) {
           memory.Add(prefetch->hits.size() * (sizeof(ScoredRecord) + 2 * sizeof(PointId))));
       RankedHits& list = lists.emplace_back();
       list.hits = std::move(prefetch->hits);
-      const bool uses_metric_score = prefetch->search.has_value() && !prefetch->search->examples;
+      const bool uses_metric_score =
+          ComparesVectors(*prefetch->tree) && !prefetch->search->examples;
       if (uses_metric_score) {
         const auto config = FindVectorConfig(config_, prefetch->tree->vector_name);
         list.is_distance = config.ok() && IsDistance((*config)->metric);
@@ -329,7 +337,7 @@ Status QueryExecutor::AddSearch(QueryNode* node) {
   } else {
     filter = AllOf({ExcludeIdsFilter(referenced_ids), filter});
   }
-  query.filter = std::move(filter);
+  query.filter = AllOf(std::move(query.filter), std::move(filter));
   VECTRON_RETURN_IF_ERROR(
       stage_memory_.Add(MemoryBytes(query) + query.filter.size_stats().memory_bytes));
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord + MemoryBytes(query)));
@@ -533,6 +541,10 @@ StatusOr<SearchResult> QueryExecutor::TakeResults() {
   result_.results.resize(trees_.size());
   for (const auto& node : nodes_) {
     if (node->parent != nullptr) continue;
+    if (node->tree->highlight.has_value()) {
+      VECTRON_ASSIGN_OR_RETURN(result_.highlights[node->position],
+                               RunWithBudget(budget(), [&] { return HighlightHits(*node); }));
+    }
     for (ScoredRecord& hit : node->hits) {
       RemoveUnselectedFields(select_, &hit.record);
       if (!node->tree->reports_prefetch_results || node->prefetches.empty()) continue;

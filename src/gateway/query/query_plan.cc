@@ -287,7 +287,7 @@ bool IsPlainSearch(const QueryTree& tree) {
   const auto* vector = std::get_if<QueryVector>(&nearest->vector);
   // Exclude sparse vectors, because they may need an extra step that computes IDF weights.
   return vector != nullptr && vector->indices.empty() && !tree.lookup_from.has_value() &&
-         tree.idf_corpus.empty();
+         tree.idf_corpus.empty() && !tree.highlight.has_value();
 }
 
 bool ComparesVectors(const QueryTree& tree) {

@@ -24,7 +24,7 @@ struct QueryNode {
   size_t position = 0;  // The index among the request's queries or the parent's prefetches.
   std::vector<QueryNode*> prefetches;
 
-  // The search to send to the shards. Set only for queries that compare vectors.
+  // The search to send to the shards. Set only for queries that compare vectors or text.
   std::optional<SearchQuery> search;
   float score_factor = 1;      // Multiplies the scores that the shards return.
   Select formula_fields = {};  // The payload fields that a formula query reads.

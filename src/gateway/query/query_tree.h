@@ -11,6 +11,7 @@
 #include "model/data_ops.h"
 #include "model/payload/filter.h"
 #include "model/point.h"
+#include "model/text/highlight.h"
 
 // The model of multi-stage queries, shared by the gRPC and REST front ends.
 
@@ -76,6 +77,17 @@ struct FeedbackQuery {
   float target_weight = 1;
   float exponent = 1;
   float pair_weight = 1;
+};
+
+// Ranks points by BM25 over the text indexes of payload fields.
+struct TextQuery {
+  std::string text;
+  // Payload paths with their weights. If empty, QueryTree::vector_name is the path.
+  std::vector<std::pair<std::string, float>> fields = {};
+  float k = 1.2F;
+  float b = 0.75F;
+  bool tolerates_typos = false;
+  bool has_syntax = true;  // Whether a "quoted phrase" is required, and word* is a prefix.
 };
 
 // Merges the results of the prefetches (the subqueries of a QueryTree) into one ranking.
@@ -150,7 +162,7 @@ struct LookupLocation {
 // query. If `query` is not set, points are returned in id order.
 struct QueryTree {
   std::vector<QueryTree> prefetches;
-  std::variant<std::monostate, NearestQuery, RecommendQuery, DiscoverQuery, ContextQuery,
+  std::variant<std::monostate, NearestQuery, TextQuery, RecommendQuery, DiscoverQuery, ContextQuery,
                FeedbackQuery, OrderBy, FusionQuery, FormulaQuery, SampleQuery>
       query;
   std::string vector_name;  // "" is the default vector field.
@@ -171,6 +183,8 @@ struct QueryTree {
   bool has_default_limit = false;
   // Root only. Requests SearchResult::prefetch_results.
   bool reports_prefetch_results = false;
+  // Root only. Requests SearchResult::highlights.
+  std::optional<HighlightOptions> highlight = {};
   // Root only. An error in this query goes to SearchResult::errors instead of failing the batch.
   bool may_fail_alone = false;
   // Root only. If not empty, replaces RequestOptions::tenants for this query.

@@ -267,7 +267,10 @@ class FilterCompiler {
     if (is_phrase) match->phrase = tokens_as(Role::kPhrase);
     // `tokens` must hold tokens that occur in the index. For a phrase, the multilingual tokenizer
     // can produce single characters, which are not indexed, so tokenize the text again as a query.
-    const bool is_multilingual = analyzer.analysis().tokenizer == Tokenizer::kMultilingual;
+    // With kAuto, that gives bigrams, which fewer texts contain.
+    const Tokenizer tokenizer = analyzer.analysis().tokenizer;
+    const bool is_multilingual =
+        tokenizer == Tokenizer::kMultilingual || tokenizer == Tokenizer::kAuto;
     match->tokens = is_phrase && !is_multilingual ? match->phrase : tokens_as(Role::kQuery);
   }
 
@@ -287,7 +290,7 @@ class FilterCompiler {
     if (found != analyzers_.end()) {
       match->has_index = true;
       match->analyzer = found->second;
-      if (is_phrase && !match->analyzer->analysis().phrase_matching.value_or(false)) {
+      if (is_phrase && !match->analyzer->analysis().supports_phrases()) {
         return InvalidAt(at, "a phrase needs a text index with phrase_matching");
       }
     }

@@ -1,5 +1,7 @@
 #include "model/payload/filter_index_options.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <map>
 #include <set>
@@ -80,6 +82,19 @@ bool AddIndexOptions(const PayloadSchema& schema, FilterRef* filter) {
     message.mutable_options()->add_uuid_fields(path);
   *filter = FilterRef::Of(std::move(message));
   return true;
+}
+
+StatusOr<IndexedText> RequireTextIndex(const PayloadSchema& schema, std::string_view name) {
+  StatusOr<PayloadPath> path = PayloadPath::Parse(name);
+  const PayloadIndex* const index =
+      path.ok() ? FindIndex(schema, path->ToString(), PayloadType::kText) : nullptr;
+  for (const auto& [declared_path, declared] : schema) {
+    if (&declared == index) path = PayloadPath::Parse(declared_path);  // It may add or omit "[]".
+  }
+  if (index != nullptr && path.ok()) return IndexedText{*std::move(path), index->text};
+  return InvalidArgument(fmt::format(
+      R"(the payload field '{}' has no text index; create one with {{"type": "text", "scoring": true}})",
+      name));
 }
 
 bool HasUuidIndex(const PayloadSchema& schema, const PayloadPath& path) {

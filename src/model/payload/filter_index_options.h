@@ -1,5 +1,6 @@
 #pragma once
 
+#include "model/data_ops.h"
 #include "model/payload/filter_ref.h"
 #include "model/payload/index.h"
 #include "model/payload/path.h"
@@ -12,6 +13,9 @@ namespace vectron {
 // These options, such as the tokenizer, affect what a condition matches. Shards do not store index
 // definitions, so the gateway (the server that routes the request) sends the options in the filter.
 bool AddIndexOptions(const PayloadSchema& schema, FilterRef* filter);
+
+// Returns the text index on the field `name`, or INVALID_ARGUMENT if there is none.
+StatusOr<IndexedText> RequireTextIndex(const PayloadSchema& schema, std::string_view name);
 
 // Whether the strings at `path` are compared as UUIDs.
 bool HasUuidIndex(const PayloadSchema& schema, const PayloadPath& path);

@@ -26,10 +26,9 @@ constexpr Name<PayloadType> kTypeNames[] = {
     {PayloadType::kText, "text"},       {PayloadType::kUuid, "uuid"},
 };
 constexpr Name<Tokenizer> kTokenizerNames[] = {
-    {Tokenizer::kWord, "word"},
-    {Tokenizer::kWhitespace, "whitespace"},
-    {Tokenizer::kPrefix, "prefix"},
-    {Tokenizer::kMultilingual, "multilingual"},
+    {Tokenizer::kWord, "word"},     {Tokenizer::kWhitespace, "whitespace"},
+    {Tokenizer::kPrefix, "prefix"}, {Tokenizer::kMultilingual, "multilingual"},
+    {Tokenizer::kAuto, "auto"},
 };
 constexpr Name<MemoryPlacement> kMemoryNames[] = {
     {MemoryPlacement::kCold, "cold"},
@@ -105,6 +104,7 @@ void SortUnique(std::vector<std::string>* list) {
 
 Status NormalizeText(TextAnalysis* text) {
   if (TokenizerName(text->tokenizer).empty()) return InvalidArgument("unknown tokenizer");
+  text->scoring |= text->tokenizer == Tokenizer::kAuto;
   if (text->min_token_len.value_or(0) > text->max_token_len.value_or(UINT32_MAX)) {
     return InvalidArgument(fmt::format("min_token_len is {}, which is more than max_token_len, {}",
                                        *text->min_token_len, *text->max_token_len));
@@ -136,6 +136,7 @@ Status CheckOptions(const PayloadIndex& index) {
       {"range", index.range.has_value(), {kInteger}},
       {"is_tenant", index.is_tenant.has_value(), {kKeyword, kUuid}},
       {"is_principal", index.is_principal.has_value(), {kInteger, kFloat, kDatetime}},
+      {"scoring", text.scoring, {kText}},
       {"tokenizer", text.tokenizer != Tokenizer::kWord, {kText}},
       {"min_token_len", text.min_token_len.has_value(), {kText}},
       {"max_token_len", text.max_token_len.has_value(), {kText}},

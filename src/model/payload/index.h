@@ -26,7 +26,15 @@ enum class PayloadType : uint8_t {
   kText = 7,
   kUuid = 8,
 };
-enum class Tokenizer : uint8_t { kWord = 1, kWhitespace = 2, kPrefix = 3, kMultilingual = 4 };
+enum class Tokenizer : uint8_t {
+  kWord = 1,
+  kWhitespace = 2,
+  kPrefix = 3,
+  kMultilingual = 4,
+  // For any language and for source code. Implies `scoring`, and is its default. Turns on folding
+  // and English stemming unless they are set.
+  kAuto = 5,
+};
 // Qdrant's setting for how much of an index is kept in memory.
 enum class MemoryPlacement : uint8_t { kCold = 1, kCached = 2, kPinned = 3 };
 
@@ -37,13 +45,16 @@ struct TextAnalysis {
   std::optional<uint32_t> max_token_len;
   std::optional<bool> lowercase;        // Defaults to true.
   std::optional<bool> ascii_folding;    // Strips accents. Defaults to false.
-  std::optional<bool> phrase_matching;  // Defaults to false.
+  std::optional<bool> phrase_matching;  // Defaults to `scoring`.
   // Tokens to drop: built-in lists by language (such as "english"), and custom words.
   std::vector<std::string> stopword_languages;
   std::vector<std::string> stopwords;
   // The stemming language (such as "english"), or "none".
   std::optional<std::string> stemmer;
+  // Whether the tokens are meant for ranking. See TextAnalyzer for what that changes.
+  bool scoring = false;
 
+  bool supports_phrases() const { return phrase_matching.value_or(scoring); }
   bool operator==(const TextAnalysis&) const = default;
 };
 

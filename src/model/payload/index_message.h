@@ -33,6 +33,7 @@ void FillTextAnalysis(const TextAnalysis& text, Message* message) {
   for (const auto& language : text.stopword_languages) message->add_stopword_languages(language);
   for (const auto& word : text.stopwords) message->add_stopwords(word);
   if (text.stemmer) message->set_stemmer(*text.stemmer);
+  message->set_scoring(text.scoring);
 }
 
 template <typename Message>
@@ -55,6 +56,8 @@ template <typename Message>
 TextAnalysis ToTextAnalysis(const Message& message) {
   using payload_index_internal::ToEnum;
   TextAnalysis text;
+  text.scoring = message.scoring();
+  if (text.scoring) text.tokenizer = Tokenizer::kAuto;
   if (message.tokenizer() != 0) text.tokenizer = ToEnum<Tokenizer>(message.tokenizer());
   if (message.has_min_token_len()) text.min_token_len = message.min_token_len();
   if (message.has_max_token_len()) text.max_token_len = message.max_token_len();

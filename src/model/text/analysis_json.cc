@@ -158,7 +158,12 @@ Status NormalizeTextAnalysis(TextAnalysis* text) {
 }
 
 void AppendTextOptions(const TextAnalysis& text, std::string* json) {
-  json->append(fmt::format(R"("tokenizer":"{}")", TokenizerName(text.tokenizer)));
+  if (text.scoring) json->append(R"("scoring":{"type":"bm25"})");
+  // Qdrant's clients reject a name that they do not know, and kAuto is the default with scoring.
+  if (text.tokenizer != Tokenizer::kAuto) {
+    json->append(fmt::format(R"({}"tokenizer":"{}")", text.scoring ? "," : "",
+                             TokenizerName(text.tokenizer)));
+  }
   const auto append = [json](std::string_view key, const auto& option) {
     if (option.has_value()) json->append(fmt::format(R"(,"{}":{})", key, *option));
   };

@@ -23,7 +23,7 @@ Status SetTextOption(std::string_view key, std::string_view value, TextAnalysis*
 // options compare equal. Returns INVALID_ARGUMENT for an invalid value.
 Status NormalizeTextAnalysis(TextAnalysis* text);
 
-// Appends the options as JSON members that SetTextOption accepts, without enclosing braces.
+// Appends the options as the JSON members of a text index, without enclosing braces.
 void AppendTextOptions(const TextAnalysis& text, std::string* json);
 
 }  // namespace vectron

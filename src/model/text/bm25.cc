@@ -157,33 +157,41 @@ StatusOr<Bm25Embedding> EmbedBm25(std::string_view text, const Bm25Options& opti
                                   TextRole role) {
   VECTRON_RETURN_IF_ERROR(Validate(options));
   const bool is_query = role == TextRole::kQuery;
+  TextAnalysis analysis = options.text;
+  analysis.scoring = true;
+  const auto analyzer = TextAnalyzer::For(analysis);
+  const auto text_role = is_query ? TextAnalyzer::Role::kRanking : TextAnalyzer::Role::kDocument;
   absl::btree_map<uint32_t, uint32_t> counts;
-  size_t document_length = 0;
-  const auto analyzer = TextAnalyzer::For(options.text);
-  const auto text_role = is_query ? TextAnalyzer::Role::kQuery : TextAnalyzer::Role::kDocument;
   const auto count_token = [&](std::string_view token) { ++counts[SparseIndexOfToken(token)]; };
   // Memory per distinct term: its entry in `counts` plus its entry in the embedding.
   constexpr size_t kTermBytes = 24;
   MemoryCharge memory;
-  const auto count_tokens = [&](TextAnalyzer::Terms terms) -> Status {
+  // Returns the length of the text.
+  const auto count_tokens = [&](TextAnalyzer::Terms terms) -> StatusOr<size_t> {
     counts.clear();
     memory.Release();
+    size_t length = 0;
     for (std::string_view rest = text; !rest.empty();) {
       const std::string_view chunk = TakeChunk(&rest);
       VECTRON_RETURN_IF_ERROR(
           ChargeWorkOrFail(work::kRecord + chunk.size() * work::kTokenizedByte));
-      analyzer->ForEachToken(chunk, text_role, count_token, terms);
+      length += analyzer->ForEachToken(chunk, text_role, count_token, terms);
       VECTRON_RETURN_IF_ERROR(memory.Add(counts.size() * kTermBytes - memory.bytes()));
     }
-    return OkStatus();
+    return length;
   };
-  VECTRON_RETURN_IF_ERROR(count_tokens(TextAnalyzer::Terms::kWords));
-  for (const auto& [index, count] : counts) document_length += count;
-  // The multilingual tokenizer splits words that are not in its dictionary into short fragments. If
-  // min_token_len is above 1, these fragments are dropped and the words are lost. In that case,
-  // count again with n-grams. They overlap the words, so they do not add to `document_length`.
-  if (options.text.tokenizer == Tokenizer::kMultilingual && options.text.min_token_len > 1U) {
-    VECTRON_RETURN_IF_ERROR(count_tokens(TextAnalyzer::Terms::kWordsAndParts));
+  VECTRON_ASSIGN_OR_RETURN(const size_t document_length, count_tokens(TextAnalyzer::Terms::kWords));
+  // A document is also found by the parts of its words, which do not add to `document_length`. A
+  // query needs n-grams only if min_token_len drops the short fragments into which the multilingual
+  // tokenizer splits words that are not in its dictionary.
+  if (analysis.tokenizer == Tokenizer::kMultilingual && analysis.min_token_len > 1U) {
+    VECTRON_RETURN_IF_ERROR(count_tokens(TextAnalyzer::Terms::kWordsAndParts).status());
+  } else if (analysis.tokenizer == Tokenizer::kMultilingual && !is_query) {
+    MemoryCharge words_memory;
+    VECTRON_RETURN_IF_ERROR(words_memory.Add(memory.bytes()));
+    const absl::btree_map<uint32_t, uint32_t> words = std::exchange(counts, {});
+    VECTRON_RETURN_IF_ERROR(count_tokens(TextAnalyzer::Terms::kWordsAndParts).status());
+    for (const auto& [index, count] : words) counts[index] = count;
   }
   Bm25Embedding embedding;
   embedding.indices.reserve(counts.size());

@@ -106,6 +106,24 @@ TEST(Bm25Test, ParsesAndValidatesOptions) {
   EXPECT_FALSE(EmbedBm25("a", invalid_options, TextRole::kDocument).ok());
 }
 
+TEST(Bm25Test, FindsPartsOfWordsAndWordsThatFoldingChanges) {
+  constexpr const char* kMultilingual = R"({"tokenizer":"multilingual"})";
+  const char* const rows[][3] = {
+      {"API", "API를 호출한다", kMultilingual},
+      {"アドレス", "メールアドレスを入力", kMultilingual},
+      {"도서관", "도서관을 찾았다", kMultilingual},
+      {"informaciones", "información", R"({"language":"spanish","ascii_folding":true})"},
+      {"informacion", "información", R"({"language":"spanish","ascii_folding":true})"},
+      {"maïs", "du maïs", R"({"language":"french","ascii_folding":true})"}};
+  for (const auto& [query, text, json] : rows) {
+    const Bm25Options options = ParseBm25Options(json).value();
+    EXPECT_THAT(Embed(text, options, TextRole::kDocument).indices,
+                ::testing::IsSupersetOf(Embed(query, options, TextRole::kQuery).indices))
+        << query;
+    EXPECT_THAT(Embed(query, options, TextRole::kQuery).indices, ::testing::Not(IsEmpty()));
+  }
+}
+
 TEST(Bm25Test, ChunkingALongTextDoesNotSplitTerms) {
   std::string text;
   for (int i = 0; i < 30'000; ++i) text += "apples pears ";

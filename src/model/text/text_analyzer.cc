@@ -1,15 +1,16 @@
 #include "model/text/text_analyzer.h"
 
+#include <absl/strings/ascii.h>
 #include <libstemmer.h>
-#include <unicode/ubrk.h>
-#include <unicode/utext.h>
 
 #include <algorithm>
+#include <functional>
 #include <limits>
 #include <memory>
 
 #include "base/check.h"
 #include "model/text/ngrams.h"
+#include "model/text/segmenter.h"
 #include "model/text/stopwords.h"
 #include "model/text/unicode.h"
 
@@ -20,6 +21,13 @@ namespace {
 constexpr size_t kNgramLenMax = 8;
 // Stemmers can take quadratic time, and no word of a language is this long.
 constexpr size_t kStemmedBytesMax = 255;
+// Tokenizer::kAuto truncates longer words. This is the length of a SHA-512 hash in hexadecimal.
+constexpr size_t kAutoWordLenMax = 128;
+
+// The weights of query terms, relative to a word. The first two are tuned on SciFact (ADR 92).
+constexpr float kPartWeight = 0.5F;
+constexpr float kCompoundWeight = 0.25F;
+constexpr float kExactMarksWeight = 0.25F;  // Ranks "má" before "ma" in a search for "má".
 
 // Calls visit(part) for each maximal run of characters that satisfy `is_part`.
 template <typename IsPart, typename Visit>
@@ -44,45 +52,6 @@ bool HasSpacelessScript(std::string_view word) {
   return false;
 }
 
-// Wraps ICU's word break iterator. Creating one loads the dictionaries, so each thread caches its
-// own.
-class WordBreaker {
- public:
-  static WordBreaker& ForCurrentThread() {
-    thread_local WordBreaker breaker;
-    return breaker;
-  }
-
-  template <typename Visit>
-  void ForEachWord(std::string_view text, Visit&& visit) {
-    UErrorCode error = U_ZERO_ERROR;
-    text_.reset(
-        utext_openUTF8(text_.release(), text.data(), static_cast<int64_t>(text.size()), &error));
-    ubrk_setUText(iterator_.get(), text_.get(), &error);
-    VECTRON_CHECK(U_SUCCESS(error));
-    size_t begin = 0;
-    for (int32_t end = ubrk_next(iterator_.get()); end != UBRK_DONE;
-         end = ubrk_next(iterator_.get())) {
-      visit(text.substr(begin, static_cast<size_t>(end) - begin));
-      begin = static_cast<size_t>(end);
-    }
-  }
-
- private:
-  WordBreaker() {
-    UErrorCode error = U_ZERO_ERROR;
-    iterator_.reset(ubrk_open(UBRK_WORD, "", nullptr, 0, &error));
-    VECTRON_CHECK(U_SUCCESS(error));  // The ICU data is linked into the binary.
-  }
-
-  struct Close {
-    void operator()(UBreakIterator* iterator) const { ubrk_close(iterator); }
-    void operator()(UText* text) const { utext_close(text); }
-  };
-  std::unique_ptr<UText, Close> text_;
-  std::unique_ptr<UBreakIterator, Close> iterator_;
-};
-
 // Returns the Snowball stemmer for `language`. Stemmers are not thread-safe, so each thread caches
 // its own.
 sb_stemmer* StemmerOf(const std::string& language) {
@@ -102,10 +71,47 @@ sb_stemmer* StemmerOf(const std::string& language) {
 
 class TextAnalyzer::Tokenization {
  public:
-  Tokenization(const TextAnalyzer& analyzer, Role role, Terms terms, Visit visit)
-      : analyzer_(analyzer), role_(role), terms_(terms), visit_(visit) {
-    const auto& stemmer = analyzer.analysis_.stemmer;
-    if (stemmer.has_value() && *stemmer != "none") stemmer_ = StemmerOf(*stemmer);
+  Tokenization(const TextAnalyzer& analyzer, std::string_view text, Role role, Terms terms,
+               VisitTerm visit)
+      : analyzer_(analyzer),
+        text_(text),
+        role_(role),
+        is_query_(role == Role::kQuery || role == Role::kRanking),
+        terms_(terms),
+        visit_(visit),
+        stemmer_(analyzer.stemmer_ == "none" ? nullptr : StemmerOf(analyzer.stemmer_)) {}
+
+  // Analyzes a piece of the text.
+  void Analyze(std::string_view piece) {
+    piece_ = piece;
+    if (analyzer_.is_auto_) return AnalyzeAnyLanguage(piece);
+    std::string folded;
+    if (analyzer_.analysis_.tokenizer == Tokenizer::kMultilingual) {
+      piece = FoldGlyphVariants(piece, &folded);
+    }
+    std::string composed;
+    AnalyzeText(ComposeAccents(piece, &composed));
+  }
+
+  size_t length() const { return length_; }
+
+ private:
+  void AnalyzeAnyLanguage(std::string_view text) {
+    const bool has_supplements = role_ == Role::kDocument || role_ == Role::kRanking;
+    ForEachSegment(text, [&](std::string_view segment, SegmentKind kind) {
+      using enum SegmentKind;
+      if (kind == kWord) return EmitWord(segment);
+      if (kind == kLoneCharacter || (kind == kCharacter && !is_query_)) {
+        ++length_;
+        return EmitCharacters(segment, 1);
+      }
+      if (kind == kBigram && role_ != Role::kPhrase) return EmitCharacters(segment, 1);
+      if (kind == kCharacter || !has_supplements) return;
+      EmitForms(segment, kind);
+    });
+    if (role_ != Role::kRanking) return;
+    ForEachOneCharacterWord(text,
+                            [&](std::string_view word) { EmitCharacters(word, kPartWeight); });
   }
 
   void AnalyzeText(std::string_view text) {
@@ -118,14 +124,13 @@ class TextAnalyzer::Tokenization {
         return Split(text, IsWordCharacter, [&](std::string_view word) {
           if (!HasSpacelessScript(word)) return AnalyzeSpacedWord(word);
           if (terms_ == Terms::kWordsAndParts) return AnalyzeSpacelessText(word);
-          WordBreaker::ForCurrentThread().ForEachWord(word, emit);
+          ForEachDictionaryWord(word, emit);
         });
       default:
         return Split(text, IsWordCharacter, emit);
     }
   }
 
- private:
   // Analyzes a word of a script that separates words with spaces.
   //
   // Korean attaches grammatical particles to words, even to foreign words and numbers, as in
@@ -134,13 +139,20 @@ class TextAnalyzer::Tokenization {
   // that have the same particle. For phrase matching, it yields only the parts.
   void AnalyzeSpacedWord(std::string_view word) {
     const size_t hangul_count = terms_ == Terms::kWordsAndParts ? CountHangul(word) : 0;
-    if (hangul_count == 0 || hangul_count == CountCharacters(word) || role_ == Role::kQuery) {
+    if (hangul_count > 0 && role_ == Role::kDocument && analyzer_.analysis_.scoring) {
+      // Any prefix may be the word without its particles.
+      for (size_t n = 1; n < std::min(CountCharacters(word), kNgramLenMax); ++n) {
+        const std::string_view prefix = FirstCharacters(word, n);
+        if (CountHangul(prefix) > 0) EmitForms(prefix, SegmentKind::kPart);
+      }
+    }
+    if (hangul_count == 0 || hangul_count == CountCharacters(word) || is_query_) {
       return EmitWord(word);
     }
     if (role_ == Role::kDocument) EmitWord(word);
-    WordBreaker::ForCurrentThread().ForEachWord(word, [this](std::string_view part) {
+    ForEachDictionaryWord(word, [this](std::string_view part) {
       // Hangul parts bypass min_token_len, which could otherwise drop every token of the phrase.
-      if (role_ == Role::kPhrase && CountHangul(part) > 0) return visit_(part);
+      if (role_ == Role::kPhrase && CountHangul(part) > 0) return visit_({part});
       EmitWord(part);
     });
   }
@@ -148,7 +160,7 @@ class TextAnalyzer::Tokenization {
   // `text` has no spaces but may mix scripts.
   void AnalyzeSpacelessText(std::string_view text) {
     std::vector<std::string_view> segments;
-    WordBreaker::ForCurrentThread().ForEachWord(text, [&](std::string_view word) {
+    ForEachDictionaryWord(text, [&](std::string_view word) {
       if (HasSpacelessScript(word)) return segments.push_back(word);
       AnalyzeSegments(segments);
       segments.clear();
@@ -166,7 +178,7 @@ class TextAnalyzer::Tokenization {
     if (role_ == Role::kPhrase) {
       for (std::string_view rest : segments) {
         if (is_stopword(rest)) continue;
-        for (; !rest.empty(); ConsumeCodePoint(&rest)) visit_(FirstCharacters(rest, 1));
+        for (; !rest.empty(); ConsumeCodePoint(&rest)) visit_({FirstCharacters(rest, 1)});
       }
       return;
     }
@@ -184,62 +196,135 @@ class TextAnalyzer::Tokenization {
     if (analyzer_.len_min_ > 1) ForEachQueryNgram(segments, n, emit);
   }
 
-  void EmitWord(std::string_view word) {
-    token_.assign(word);
-    analyzer_.NormalizeWord(&token_);
-    const bool is_prefix = analyzer_.analysis_.tokenizer == Tokenizer::kPrefix;
+  void EmitWord(std::string_view word) { EmitForms(word, SegmentKind::kWord); }
+
+  // Sets `word_` to the normalized segment. Returns false for a stop word.
+  bool Normalize(std::string_view segment) {
+    // A segment of a normalized copy stands for the whole piece.
+    const bool is_original = std::less_equal()(text_.data(), segment.data()) &&
+                             std::less()(segment.data(), text_.data() + text_.size());
+    const std::string_view source = is_original ? segment : piece_;
+    begin_ = static_cast<size_t>(source.data() - text_.data());
+    end_ = begin_ + source.size();
+    word_.assign(analyzer_.is_auto_ ? FirstCharacters(segment, kAutoWordLenMax) : segment);
+    analyzer_.NormalizeWord(&word_);
     // Queries on a prefix index keep stop words, because "the" may be the start of "theory".
-    if (!(is_prefix && role_ == Role::kQuery) && analyzer_.stopwords_.contains(token_)) return;
-    std::string_view token = token_;
-    if (stemmer_ != nullptr && token_.size() <= kStemmedBytesMax) {
-      const sb_symbol* const stem =
-          sb_stemmer_stem(stemmer_, reinterpret_cast<const sb_symbol*>(token_.data()),
-                          static_cast<int>(token_.size()));
-      VECTRON_CHECK(stem != nullptr);  // Null only if out of memory.
-      token = {reinterpret_cast<const char*>(stem),
-               static_cast<size_t>(sb_stemmer_length(stemmer_))};
-    }
-    const size_t length = CountCharacters(token);
-    if (length < analyzer_.len_min_ || analyzer_.len_min_ > analyzer_.len_max_) return;
-    if (is_prefix) return EmitPrefixes(token, std::min(length, analyzer_.len_max_));
-    if (length <= analyzer_.len_max_) visit_(token);
+    return (analyzer_.analysis_.tokenizer == Tokenizer::kPrefix && is_query_) ||
+           !analyzer_.stopwords_.contains(word_);
   }
 
-  void EmitPrefixes(std::string_view token, size_t len_max) {
-    if (role_ == Role::kQuery) return visit_(FirstCharacters(token, len_max));
-    for (size_t length = analyzer_.len_min_; length <= len_max; ++length) {
-      visit_(FirstCharacters(token, length));
+  void EmitCharacters(std::string_view segment, float weight) {
+    if (Normalize(segment) && !word_.empty()) visit_({word_, {}, begin_, end_, weight});
+  }
+
+  void EmitForms(std::string_view segment, SegmentKind kind) {
+    if (!Normalize(segment)) return;
+    float weight = WeightOf(segment, kind);
+    folded_ = word_;
+    analyzer_.FoldLate(&folded_);
+    Stem(folded_, &stem_);
+    const bool has_marks = folded_ != word_;
+    if (has_marks) {
+      Stem(word_, &other_stem_);
+      analyzer_.FoldLate(&other_stem_);
+      // Filters use only `stem_`. The stemmers of other languages than English need the accents.
+      if (analyzer_.stemmer_ != "english") stem_.swap(other_stem_);
     }
+    const bool has_other_stem = has_marks && other_stem_ != stem_;
+    if (has_other_stem) weight /= 2;
+    const bool is_part = kind == SegmentKind::kPart;
+    const size_t count = EmitToken(stem_, is_part ? std::string_view() : folded_, weight);
+    if (kind == SegmentKind::kWord) length_ += count;
+    if (role_ == Role::kQuery || role_ == Role::kPhrase) return;
+    if (has_other_stem) EmitToken(other_stem_, {}, weight);
+    if (!analyzer_.is_auto_ || count == 0) return;
+    if (has_marks) EmitToken(word_, {}, weight * kExactMarksWeight);
+    if (role_ == Role::kDocument && folded_ != stem_ && !(has_marks && folded_ == other_stem_)) {
+      EmitToken(folded_, {}, 1);
+    }
+  }
+
+  float WeightOf(std::string_view segment, SegmentKind kind) const {
+    if (role_ != Role::kRanking) return 1;
+    const bool is_acronym =
+        segment.size() > 1 && std::all_of(segment.begin(), segment.end(), absl::ascii_isupper);
+    if (!is_acronym && analyzer_.query_stopwords_.contains(word_)) return 0;
+    if (kind == SegmentKind::kPart) return kPartWeight;
+    return kind == SegmentKind::kCompound ? kCompoundWeight : 1;
+  }
+
+  void Stem(const std::string& word, std::string* stem) const {
+    if (stemmer_ == nullptr || word.size() > kStemmedBytesMax) {
+      *stem = word;
+      return;
+    }
+    const sb_symbol* const result = sb_stemmer_stem(
+        stemmer_, reinterpret_cast<const sb_symbol*>(word.data()), static_cast<int>(word.size()));
+    VECTRON_CHECK(result != nullptr);  // Null only if out of memory.
+    stem->assign(reinterpret_cast<const char*>(result),
+                 static_cast<size_t>(sb_stemmer_length(stemmer_)));
+  }
+
+  // Applies the limits on length. Returns the number of tokens visited.
+  size_t EmitToken(std::string_view token, std::string_view spelling, float weight) {
+    const size_t length = CountCharacters(token);
+    if (length < analyzer_.len_min_ || analyzer_.len_min_ > analyzer_.len_max_) return 0;
+    if (analyzer_.analysis_.tokenizer != Tokenizer::kPrefix) {
+      if (length > analyzer_.len_max_) return 0;
+      visit_({token, spelling, begin_, end_, weight});
+      return 1;
+    }
+    const size_t last = std::min(length, analyzer_.len_max_);
+    const size_t first = is_query_ ? last : analyzer_.len_min_;
+    for (size_t n = first; n <= last; ++n) {
+      visit_({FirstCharacters(token, n), spelling, begin_, end_, weight});
+    }
+    return last + 1 - first;
   }
 
   const TextAnalyzer& analyzer_;
+  const std::string_view text_;
   const Role role_;
+  const bool is_query_;
   const Terms terms_;
-  const Visit visit_;
-  sb_stemmer* stemmer_ = nullptr;
-  std::string token_;
+  const VisitTerm visit_;
+  sb_stemmer* const stemmer_;
+  std::string_view piece_;
+  size_t length_ = 0;
+  // The current segment: its place in `text_`, and its forms.
+  size_t begin_ = 0;
+  size_t end_ = 0;
+  std::string word_;
+  std::string folded_;
+  std::string stem_;
+  std::string other_stem_;
 };
 
 TextAnalyzer::TextAnalyzer(const TextAnalysis& analysis)
     : analysis_(analysis),
+      is_auto_(analysis.tokenizer == Tokenizer::kAuto),
       lowercase_(analysis.lowercase.value_or(true)),
-      ascii_folding_(analysis.ascii_folding.value_or(false)),
+      ascii_folding_(analysis.ascii_folding.value_or(is_auto_)),
       len_min_(std::max<size_t>(analysis.min_token_len.value_or(1), 1)),
       len_max_(std::min<size_t>(analysis.max_token_len.value_or(UINT32_MAX),
                                 analysis.tokenizer == Tokenizer::kPrefix
                                     ? kPrefixLenMax
-                                    : std::numeric_limits<size_t>::max())) {
-  const auto add = [this](std::string_view word) {
+                                    : std::numeric_limits<size_t>::max())),
+      stemmer_(analysis.stemmer.value_or(is_auto_ ? "english" : "none")) {
+  const auto add = [this](std::string_view word, StringSet* words) {
     std::string composed;
     std::string normalized(ComposeAccents(word, &composed));
     NormalizeWord(&normalized);
-    stopwords_.insert(std::move(normalized));
+    words->insert(std::move(normalized));
   };
-  for (const std::string& language : analysis.stopword_languages) {
+  const auto add_list = [&](std::string_view language, StringSet* words) {
     Split(
-        StopwordsOf(language), [](int32_t c) { return c != ' '; }, add);
-  }
-  for (const std::string& word : analysis.stopwords) add(word);
+        StopwordsOf(language), [](int32_t c) { return c != ' '; },
+        [&](std::string_view word) { add(word, words); });
+  };
+  for (const std::string& language : analysis.stopword_languages) add_list(language, &stopwords_);
+  for (const std::string& word : analysis.stopwords) add(word, &stopwords_);
+  if (is_auto_ && stopwords_.empty()) add_list(stemmer_, &query_stopwords_);
 }
 
 std::shared_ptr<const TextAnalyzer> TextAnalyzer::For(const TextAnalysis& analysis) {
@@ -252,17 +337,40 @@ std::shared_ptr<const TextAnalyzer> TextAnalyzer::For(const TextAnalysis& analys
 }
 
 void TextAnalyzer::NormalizeWord(std::string* word) const {
-  if (ascii_folding_) FoldToAscii(word);
+  if (is_auto_) {
+    // Without their joiners, "get_user" and "get-user" are the same as "getUser".
+    std::erase_if(*word, [](char c) { return c == '_' || c == '-'; });
+    const CaseFolding folding =
+        stemmer_ == "turkish" ? CaseFolding::kTurkish : CaseFolding::kDefault;
+    return NormalizeCharacters(word, lowercase_ ? folding : CaseFolding::kNone);
+  }
+  if (ascii_folding_ && !analysis_.scoring) FoldToAscii(word);
   if (lowercase_) ToLower(word);
 }
 
-void TextAnalyzer::ForEachToken(std::string_view text, Role role, Visit visit, Terms terms) const {
-  std::string folded;
-  if (analysis_.tokenizer == Tokenizer::kMultilingual) {
-    text = FoldGlyphVariants(text, &folded);
-  }
-  std::string composed;
-  Tokenization(*this, role, terms, visit).AnalyzeText(ComposeAccents(text, &composed));
+void TextAnalyzer::FoldLate(std::string* word) const {
+  if (!ascii_folding_ || !analysis_.scoring) return;
+  if (is_auto_) return FoldMarks(word);
+  FoldToAscii(word);
+  if (lowercase_) ToLower(word);
+}
+
+size_t TextAnalyzer::ForEachToken(std::string_view text, Role role, Visit visit,
+                                  Terms terms) const {
+  const auto visit_text = [&](const Term& term) { visit(term.text); };
+  Tokenization tokenization(*this, text, role, terms, visit_text);
+  tokenization.Analyze(text);
+  return tokenization.length();
+}
+
+void TextAnalyzer::ForEachTerm(std::string_view text, Role role, VisitTerm visit) const {
+  Tokenization tokenization(*this, text, role, Terms::kWordsAndParts, visit);
+  if (is_auto_) return tokenization.Analyze(text);
+  // These tokenizers normalize first, which moves the words. Small pieces limit the inaccuracy.
+  const bool splits_at_spaces = analysis_.tokenizer == Tokenizer::kWhitespace;
+  Split(
+      text, [&](int32_t c) { return splits_at_spaces ? !IsWhiteSpace(c) : IsWordCharacter(c); },
+      [&](std::string_view piece) { tokenization.Analyze(piece); });
 }
 
 std::vector<std::string> TextAnalyzer::Tokens(std::string_view text, Role role) const {

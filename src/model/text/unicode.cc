@@ -4,12 +4,15 @@
 #include <unicode/bytestream.h>
 #include <unicode/casemap.h>
 #include <unicode/normalizer2.h>
+#include <unicode/ubrk.h>
 #include <unicode/uchar.h>
 #include <unicode/unistr.h>
 #include <unicode/uscript.h>
+#include <unicode/utext.h>
 #include <unicode/utf8.h>
 
 #include <algorithm>
+#include <memory>
 #include <utility>
 
 #include "base/check.h"
@@ -58,6 +61,73 @@ bool AppendWithoutAccents(UChar32 character, std::string* out) {
   }
   return true;
 }
+
+// Whether users leave out this mark after the letter `base`, or regard it as the same letter.
+bool IsOptionalMark(UChar32 base, UChar32 mark) {
+  // Cyrillic й, ў and ї are letters of their own, but ё is often written as е.
+  if (base >= 0x400 && base < 0x530 && (mark == 0x306 || (mark == 0x308 && base == 0x456))) {
+    return false;
+  }
+  const bool is_accent = mark >= 0x300 && mark < 0x370;
+  const bool is_hebrew_or_arabic = mark >= 0x590 && mark < 0x700 && u_getCombiningClass(mark) != 0;
+  return is_accent || is_hebrew_or_arabic || mark == 0x640 /*tatweel*/ || mark == 0x93C /*nukta*/;
+}
+
+// Unifies the Arabic and Persian letters that are used interchangeably, and all decimal digits.
+UChar32 UnifiedCharacter(UChar32 character) {
+  if (character == 0x671) return 0x627;                        // alef
+  if (character == 0x649 || character == 0x6CC) return 0x64A;  // yeh
+  if (character == 0x6A9) return 0x643;                        // kaf
+  if (character == 0x629) return 0x647;                        // heh
+  return u_isdigit(character) ? '0' + u_charDigitValue(character) : character;
+}
+
+icu::UnicodeString Normalized(const icu::Normalizer2* (*get_form)(UErrorCode&),
+                              const icu::UnicodeString& text) {
+  UErrorCode error = U_ZERO_ERROR;
+  const icu::Normalizer2* const form = get_form(error);
+  VECTRON_CHECK(U_SUCCESS(error));
+  return form->normalize(text, error);
+}
+
+// Wraps ICU's word break iterator. Creating one loads the dictionaries, so each thread caches its
+// own.
+class WordBreaker {
+ public:
+  static WordBreaker& ForCurrentThread() {
+    thread_local WordBreaker breaker;
+    return breaker;
+  }
+
+  template <typename Visit>
+  void ForEachWord(std::string_view text, Visit&& visit) {
+    UErrorCode error = U_ZERO_ERROR;
+    text_.reset(
+        utext_openUTF8(text_.release(), text.data(), static_cast<int64_t>(text.size()), &error));
+    ubrk_setUText(iterator_.get(), text_.get(), &error);
+    VECTRON_CHECK(U_SUCCESS(error));
+    size_t begin = 0;
+    for (int32_t end = ubrk_next(iterator_.get()); end != UBRK_DONE;
+         end = ubrk_next(iterator_.get())) {
+      visit(text.substr(begin, static_cast<size_t>(end) - begin));
+      begin = static_cast<size_t>(end);
+    }
+  }
+
+ private:
+  WordBreaker() {
+    UErrorCode error = U_ZERO_ERROR;
+    iterator_.reset(ubrk_open(UBRK_WORD, "", nullptr, 0, &error));
+    VECTRON_CHECK(U_SUCCESS(error));  // The ICU data is linked into the binary.
+  }
+
+  struct Close {
+    void operator()(UBreakIterator* iterator) const { ubrk_close(iterator); }
+    void operator()(UText* text) const { utext_close(text); }
+  };
+  std::unique_ptr<UText, Close> text_;
+  std::unique_ptr<UBreakIterator, Close> iterator_;
+};
 
 }  // namespace
 
@@ -205,6 +275,45 @@ void FoldToAscii(std::string* text) {
     }
   }
   *text = std::move(folded);
+}
+
+void NormalizeCharacters(std::string* word, CaseFolding folding) {
+  if (folding != CaseFolding::kTurkish && IsAscii(*word)) {
+    if (folding == CaseFolding::kDefault) absl::AsciiStrToLower(word);
+    return;
+  }
+  icu::UnicodeString visible;
+  for (std::string_view rest = *word; !rest.empty();) {
+    const UChar32 character = ConsumeCodePoint(&rest);
+    if (!u_hasBinaryProperty(character, UCHAR_DEFAULT_IGNORABLE_CODE_POINT)) visible += character;
+  }
+  icu::UnicodeString text = Normalized(icu::Normalizer2::getNFKCInstance, visible);
+  if (folding != CaseFolding::kNone) {
+    text.foldCase(folding == CaseFolding::kTurkish ? U_FOLD_CASE_EXCLUDE_SPECIAL_I : 0);
+  }
+  word->clear();
+  text.toUTF8String(*word);
+}
+
+void FoldMarks(std::string* word) {
+  if (IsAscii(*word)) return;
+  const icu::UnicodeString parts =
+      Normalized(icu::Normalizer2::getNFDInstance, icu::UnicodeString::fromUTF8(*word));
+  icu::UnicodeString kept;
+  UChar32 base = 0;
+  for (int32_t i = 0; i < parts.length(); i = parts.moveIndex32(i, 1)) {
+    if (IsOptionalMark(base, parts.char32At(i))) continue;
+    base = parts.char32At(i);
+    const std::string_view ascii = AsciiSpelling(base);
+    for (const char c : ascii) kept += UChar32{c};
+    if (ascii.empty()) kept += UnifiedCharacter(base);
+  }
+  word->clear();
+  Normalized(icu::Normalizer2::getNFCInstance, kept).toUTF8String(*word);
+}
+
+void ForEachDictionaryWord(std::string_view text, absl::FunctionRef<void(std::string_view)> visit) {
+  WordBreaker::ForCurrentThread().ForEachWord(text, visit);
 }
 
 }  // namespace vectron

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <absl/functional/function_ref.h>
+
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -39,5 +41,16 @@ void ToLower(std::string* text);
 // Strips accents from Latin letters, so "Ærøskøbing" becomes "AEroskobing". Characters without an
 // ASCII form are unchanged.
 void FoldToAscii(std::string* text);
+
+enum class CaseFolding : uint8_t { kNone, kDefault, kTurkish };
+// Removes invisible characters, applies NFKC and folds the case. This function and the next take
+// quadratic time, and require valid UTF-8.
+void NormalizeCharacters(std::string* word, CaseFolding folding);
+// Removes the marks that users often leave out: Latin and Greek accents, and Arabic and Hebrew
+// vowels. Keeps those that distinguish letters, as in Cyrillic, Indic scripts, Thai and Japanese.
+void FoldMarks(std::string* word);
+
+// Splits `text` at ICU's word boundaries. `visit` must not call this function.
+void ForEachDictionaryWord(std::string_view text, absl::FunctionRef<void(std::string_view)> visit);
 
 }  // namespace vectron

@@ -145,18 +145,24 @@ void AddTextTerms(PayloadValue payload, const PayloadPath& path, const TextAnaly
   thread_local std::vector<PayloadValue> values;
   CollectValues(payload, path, &values);
   FlattenArrays(&values);
-  uint32_t length = 0;
+  size_t length = 0;
+  bool has_tokens = false;
   for (const PayloadValue value : values) {
     std::string_view text;
     if (value.get(text) != simdjson::SUCCESS) continue;
-    analyzer.ForEachToken(text, TextAnalyzer::Role::kDocument, [&](std::string_view token) {
-      builder->AddTerm(token);
-      ++length;
-    });
+    length +=
+        analyzer.ForEachToken(text, TextAnalyzer::Role::kDocument, [&](std::string_view token) {
+          builder->AddTerm(token);
+          has_tokens = true;
+        });
   }
-  if (length == 0) return;
+  if (!has_tokens) return;
+  length = std::clamp<size_t>(length, 1, (size_t{1} << kLengthBits) - 1);
   builder->AddTerm("");
-  builder->SetLength(length);
+  for (int bit = 0; length >> bit != 0; ++bit) {
+    if ((length >> bit & 1) != 0) builder->AddTerm(LengthTerm(bit));
+  }
+  builder->SetLength(static_cast<uint32_t>(length));
 }
 
 }  // namespace vectron::shard

@@ -19,7 +19,7 @@ namespace vectron::shard {
 // zero byte. A tenant's read thus meets no term of another tenant. After the scope:
 // - POINTS has the empty term for a point with a tenant, and a VectorTerm for each of its vectors.
 // - VALUES has a ValueTag, followed by the value.
-// - TEXT has the tokens. A point with any also has the empty term, which gives its length.
+// - TEXT has the tokens. A point with any also has the empty term, and LengthTerms.
 // - SPARSE has a SparseTerm for each component, and the empty term for each vector.
 
 std::string ScopeOf(std::string_view tenant);
@@ -29,6 +29,11 @@ StatusOr<std::vector<std::string>> ScopesOf(const index::Postings& postings,
 
 std::string VectorTerm(size_t field_number, uint64_t added_at);
 std::string SparseTerm(uint32_t dimension);
+// A text has this term if `bit` is set in its length. Counting these terms gives the total length
+// of any set of texts without reading each one's (O'Neil and Quass, "Improved query performance
+// with variant indexes", SIGMOD 1997). They sort after the tokens, which are UTF-8.
+inline std::string LengthTerm(int bit) { return {'\xff', static_cast<char>(bit)}; }
+inline constexpr int kLengthBits = 24;  // As in a TermFrequency.
 
 enum class ValueTag : char {
   kBoolean = 'b',       // 0 or 1.

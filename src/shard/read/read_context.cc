@@ -36,6 +36,14 @@ StatusOr<const ReadView::Entry*> ReadContext::IndexOfField(size_t field_number) 
   return Await(FieldIndex(view_->schema(), field_number));
 }
 
+StatusOr<const index::Postings*> ReadContext::IndexOfText(const IndexedText& text) {
+  const IndexDefinition definition = TextIndex(text.path, text.analysis);
+  if (const index::Postings* const postings = Find(definition)) return postings;
+  // The gateway may have learned of the index before this node.
+  state_.indexes.Request(definition, {});
+  return Await(definition);
+}
+
 Status ReadContext::Await(const IndexDefinition& definition) {
   has_missed_index_ = true;
   awaited_.push_back(definition.SerializeAsString());

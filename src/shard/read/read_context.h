@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "base/error.h"
+#include "model/data_ops.h"
 #include "shard/read/read_view.h"
 #include "shard/shard_state.h"
 
@@ -20,7 +21,7 @@ class ReadContext {
  public:
   enum class Waiting : uint8_t {
     kIfCheaper,   // Wait for an index if reading the payloads instead would take as long.
-    kIfRequired,  // Wait only for the index of a vector field.
+    kIfRequired,  // Wait only for the index that a search ranks by.
   };
   // `state` must outlive this object.
   ReadContext(ShardState* state, ReadViewPtr view, Waiting waiting)
@@ -37,6 +38,7 @@ class ReadContext {
   StatusOr<const index::Postings*> FindOrRequest(const IndexDefinition& definition,
                                                  std::string_view tenant, uint64_t scan_count);
   StatusOr<const ReadView::Entry*> IndexOfField(size_t field_number);
+  StatusOr<const index::Postings*> IndexOfText(const IndexedText& text);
 
   // These are for the points of `tenant`, or all points if it is empty.
   StatusOr<uint64_t> CountAll(std::string_view tenant) const;

@@ -12,6 +12,7 @@
 #include "shard/read/facet_counter.h"
 #include "shard/read/filter_evaluator.h"
 #include "shard/read/read_limiter.h"
+#include "shard/read/term_counts.h"
 #include "shard/read/vector_search.h"
 #include "shard/store/id_set_store.h"
 #include "shard/store/tenant_table.h"
@@ -259,12 +260,8 @@ StatusOr<AggregationResult> ShardReader::AggregateBy(const SparseIndexAggregatio
     return InvalidArgument("terms can be counted only in a sparse vector field");
   VECTRON_ASSIGN_OR_RETURN(const ReadView::Entry* const entry, context_.IndexOfField(field_number));
   const index::Postings& postings = *entry->postings;
-  std::optional<NumberSet> selected;
-  // Even without a filter, a tenant's own numbers keep others' deletions from adding to the work.
-  if (!filter.empty() || !limits.tenant.empty()) {
-    VECTRON_ASSIGN_OR_RETURN(selected, FilterEvaluator(&context_, limits.tenant).Select(filter));
-  }
-  const index::PostingCounter counter(postings, *view_.live, selected ? &*selected : nullptr);
+  VECTRON_ASSIGN_OR_RETURN(const index::PostingCounter counter,
+                           CounterOf(postings, filter, limits.tenant));
   VECTRON_ASSIGN_OR_RETURN(const auto scopes, ScopesOf(postings, limits.tenant));
   const auto count = [&](const std::string& term) -> StatusOr<uint64_t> {
     uint64_t sum = 0;
@@ -276,14 +273,35 @@ StatusOr<AggregationResult> ShardReader::AggregateBy(const SparseIndexAggregatio
   };
   MemoryCharge memory;
   VECTRON_RETURN_IF_ERROR(memory.Add(spec.indices.size() * sizeof(FacetCounter::ValueCount)));
-  AggregationResult result;
-  VECTRON_ASSIGN_OR_RETURN(result.point_count,
-                           selected ? count("") : view_.state.totals.vector_counts[field_number]);
+  AggregationResult result{.point_count = view_.state.totals.vector_counts[field_number]};
+  if (!filter.empty() || !limits.tenant.empty()) {
+    VECTRON_ASSIGN_OR_RETURN(result.point_count, count(""));
+  }
   for (const uint32_t dimension : spec.indices) {
     VECTRON_ASSIGN_OR_RETURN(const uint64_t with_term, count(SparseTerm(dimension)));
     result.counts.emplace_back(int64_t{dimension}, with_term);
   }
   return result;
+}
+
+StatusOr<AggregationResult> ShardReader::AggregateBy(const TermAggregation& spec,
+                                                     const FilterRef& filter,
+                                                     const ReadLimits& limits) {
+  VECTRON_ASSIGN_OR_RETURN(const index::Postings* const postings, context_.IndexOfText(spec.index));
+  VECTRON_ASSIGN_OR_RETURN(const index::PostingCounter counter,
+                           CounterOf(*postings, filter, limits.tenant));
+  return CountTerms(spec, *postings, counter, limits.tenant);
+}
+
+StatusOr<index::PostingCounter> ShardReader::CounterOf(const index::Postings& postings,
+                                                       const FilterRef& filter,
+                                                       std::string_view tenant) {
+  // Even without a filter, a tenant's own numbers keep others' deletions from adding to the work.
+  if (filter.empty() && tenant.empty())
+    return index::PostingCounter(postings, *view_.live, nullptr);
+  VECTRON_ASSIGN_OR_RETURN(const NumberSet selected,
+                           FilterEvaluator(&context_, tenant).Select(filter));
+  return index::PostingCounter(postings, *view_.live, &selected);
 }
 
 StatusOr<AggregationResult> ShardReader::AggregateBy(const IdSetAggregation& spec, const FilterRef&,

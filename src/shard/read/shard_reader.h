@@ -65,6 +65,11 @@ class ShardReader {
                                           const ReadLimits& limits);
   StatusOr<AggregationResult> AggregateBy(const SparseIndexAggregation& spec,
                                           const FilterRef& filter, const ReadLimits& limits);
+  StatusOr<AggregationResult> AggregateBy(const TermAggregation& spec, const FilterRef& filter,
+                                          const ReadLimits& limits);
+  // Counts the postings of the points that match.
+  StatusOr<index::PostingCounter> CounterOf(const index::Postings& postings,
+                                            const FilterRef& filter, std::string_view tenant);
   StatusOr<AggregationResult> AggregateBy(const IdSetAggregation& spec, const FilterRef&,
                                           const ReadLimits& limits) const;
   StatusOr<AggregationResult> AggregateBy(const TenantAggregation& spec, const FilterRef&,

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <set>
 #include <utility>
 
 #include "base/budget.h"
@@ -53,16 +54,33 @@ StatusOr<std::vector<index::ScoredHit>> WithScores(Metric metric,
 }  // namespace
 
 StatusOr<std::vector<ScoredRecord>> VectorSearch::Run() {
+  if (query_.k == 0) return InvalidArgument("k is 0, but must be at least 1");
+  VECTRON_ASSIGN_OR_RETURN(const Hits hits,
+                           query_.text.has_value() ? FindByText(*query_.text) : FindByVector());
+  VECTRON_RETURN_IF_ERROR(status_);
+  std::vector<ScoredRecord> results;
+  results.reserve(hits.size());
+  for (const index::ScoredHit& hit : hits) {
+    if (query_.params.has_score_threshold() &&
+        IsBetterScore(sort_metric_, query_.params.score_threshold(), hit.score)) {
+      break;
+    }
+    results.emplace_back().score = hit.score;
+    VECTRON_ASSIGN_OR_RETURN(results.back().record.id, context_.numbers().IdOf(hit.label));
+  }
+  return results;
+}
+
+StatusOr<VectorSearch::Hits> VectorSearch::FindByVector() {
   const Schema& schema = context_.view().schema();
   VECTRON_ASSIGN_OR_RETURN(field_number_, schema.Require(query_.vector_name));
   const VectorConfig& config = schema.vector(field_number_);
   // A query by examples always ranks higher scores first, as kDot does.
   sort_metric_ = query_.examples.has_value() ? Metric::kDot : config.metric;
-  if (query_.k == 0) return InvalidArgument("k is 0, but must be at least 1");
   VECTRON_ASSIGN_OR_RETURN(const ReadView::Entry* const entry,
                            context_.IndexOfField(field_number_));
   VECTRON_ASSIGN_OR_RETURN(const uint64_t matching_count, Select(config.is_sparse()));
-  if (selected_.has_value() && selected_->empty()) return std::vector<ScoredRecord>();
+  if (selected_.has_value() && selected_->empty()) return Hits();
 
   index::SearchOptions options = MakeOptions(config);
   const auto* const dense =
@@ -79,24 +97,44 @@ StatusOr<std::vector<ScoredRecord>> VectorSearch::Run() {
     return dense != nullptr ? FindDense(*dense, step) : FindSparse(*entry->postings, step);
   };
   const auto is_before = [this](const auto& a, const auto& b) { return IsBefore(a, b); };
-  VECTRON_ASSIGN_OR_RETURN(
-      const Hits hits, is_later_page
-                           ? index::SearchPages(options.k - query_.offset, options, find, is_before)
-                           : find(options));
-  VECTRON_RETURN_IF_ERROR(status_);
+  VECTRON_ASSIGN_OR_RETURN(Hits hits, is_later_page ? index::SearchPages(options.k - query_.offset,
+                                                                         options, find, is_before)
+                                                    : find(options));
   explainer_.EndSearch(trace);
+  return hits;
+}
 
-  std::vector<ScoredRecord> results;
-  results.reserve(hits.size());
-  for (const index::ScoredHit& hit : hits) {
-    if (query_.params.has_score_threshold() &&
-        IsBetterScore(sort_metric_, query_.params.score_threshold(), hit.score)) {
-      break;
-    }
-    results.emplace_back().score = hit.score;
-    VECTRON_ASSIGN_OR_RETURN(results.back().record.id, context_.numbers().IdOf(hit.label));
+StatusOr<VectorSearch::Hits> VectorSearch::FindByText(const TextScoring& text) {
+  std::vector<const index::Postings*> indexes;
+  std::set<std::string> scopes;
+  for (const TextScoring::Field& field : text.fields) {
+    VECTRON_ASSIGN_OR_RETURN(indexes.emplace_back(), context_.IndexOfText(field.index));
+    VECTRON_ASSIGN_OR_RETURN(const auto of_field, ScopesOf(*indexes.back(), limits_.tenant));
+    scopes.insert(of_field.begin(), of_field.end());
   }
-  return results;
+  VECTRON_ASSIGN_OR_RETURN(const uint64_t matching_count, Select(/*is_sparse=*/true));
+  const index::SearchOptions options = MakeOptions({});
+  MemoryCharge memory;
+  VECTRON_RETURN_IF_ERROR(memory.Add(std::min<uint64_t>(options.k, matching_count) * kHitBytes));
+  const index::SearchTrace trace;
+  index::MaxScoreSearch search(context_.view().live.get(),
+                               selected_.has_value() ? &*selected_ : nullptr, &options);
+  for (const std::string& scope : scopes) {
+    std::vector<index::QueryTerm> terms;
+    MemoryCharge terms_memory;
+    for (size_t i = 0; i < indexes.size(); ++i) {
+      const index::Bm25Saturation saturation{text.k, text.b, text.fields[i].average_length};
+      for (const auto& [term, weight] : text.fields[i].terms) {
+        VECTRON_ASSIGN_OR_RETURN(auto lists, indexes[i]->Find(scope + term));
+        if (lists.empty()) continue;
+        terms.push_back({index::PostingCursor(std::move(lists), saturation), weight});
+        VECTRON_RETURN_IF_ERROR(terms_memory.Add(terms.back().cursor.memory_bytes()));
+      }
+    }
+    VECTRON_RETURN_IF_ERROR(search.Run(std::move(terms)));
+  }
+  explainer_.EndSearch(trace);
+  return WithScores(Metric::kDot, search.TakeHits());
 }
 
 StatusOr<uint64_t> VectorSearch::Select(bool is_sparse) {

@@ -20,9 +20,9 @@ namespace vectron::shard {
 
 // Finds the ids and scores of one query's hits in one view. Not thread-safe.
 //
-// The view has the postings of a sparse field as they were. A dense index, which is too large to
-// copy, moves on during the search. The search makes up for that in two ways: it ignores the
-// numbers that are newer than the view, and it scores the points that have died since from the
+// The view has the postings of sparse fields and texts as they were. A dense index, which is too
+// large to copy, moves on during the search. The search makes up for that in two ways: it ignores
+// the numbers that are newer than the view, and it scores the points that have died since from the
 // view's snapshot. Every other point is in the index throughout, under the same number.
 class VectorSearch {
  public:
@@ -37,6 +37,8 @@ class VectorSearch {
  private:
   using Hits = std::vector<index::ScoredHit>;  // The labels are numbers.
 
+  StatusOr<Hits> FindByVector();
+  StatusOr<Hits> FindByText(const TextScoring& text);
   // Evaluates the filter, and returns how many points match.
   StatusOr<uint64_t> Select(bool is_sparse);
   index::SearchOptions MakeOptions(const VectorConfig& config);

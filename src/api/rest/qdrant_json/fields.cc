@@ -6,6 +6,7 @@
 #include <charconv>
 #include <utility>
 
+#include "api/rest/qdrant_json/text_json.h"
 #include "base/budget.h"
 #include "gateway/decode_budget.h"
 #include "model/collection.h"
@@ -302,11 +303,13 @@ Status WriteRecord(const Record& record, const PayloadSelector& payload,
 
 Status WriteScoredRecord(const ScoredRecord& scored, const PayloadSelector& payload,
                          const VectorSelector& vectors, JsonWriter* json,
-                         const gateway::PrefetchResult* prefetches) {
+                         const gateway::PrefetchResult* prefetches,
+                         const std::vector<Highlight>* highlights) {
   WriteIdMembers(scored.record, &json->Begin('{'));
   json->Key("version").Value(scored.record.version);
   json->Key("score").Value(scored.score);
   if (prefetches != nullptr) WritePrefetchResults(*prefetches, json);
+  if (highlights != nullptr) WriteHighlights(*highlights, json);
   VECTRON_RETURN_IF_ERROR(WritePayloadAndVectors(scored.record, payload, vectors, json));
   json->End('}');
   return OkStatus();

@@ -113,9 +113,10 @@ Status WritePayloadAndVectors(const Record& record, const PayloadSelector& paylo
                               const VectorSelector& vectors, JsonWriter* json);
 Status WriteRecord(const Record& record, const PayloadSelector& payload,
                    const VectorSelector& vectors, JsonWriter* json);
-// `prefetches` is null unless the query requested prefetch results.
+// `prefetches` and `highlights` are null unless the query requested them.
 Status WriteScoredRecord(const ScoredRecord& scored, const PayloadSelector& payload,
                          const VectorSelector& vectors, JsonWriter* json,
-                         const gateway::PrefetchResult* prefetches = nullptr);
+                         const gateway::PrefetchResult* prefetches = nullptr,
+                         const std::vector<Highlight>* highlights = nullptr);
 
 }  // namespace vectron::api::rest

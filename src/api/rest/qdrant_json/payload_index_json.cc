@@ -33,11 +33,32 @@ Status ReadTextOption(JsonReader* json, std::string_view key, TextAnalysis* text
   return status.ok() ? status : json->Error(std::string(status.message()));
 }
 
-Status ReadSchema(JsonReader* json, PayloadIndex* index) {
+// Reads a boolean or {"type":"bm25"}.
+Status ReadScoring(JsonReader* json, bool* scoring) {
+  if (json->TryReadNull()) return OkStatus();
+  if (json->Peek() != JsonReader::Kind::kObject) return json->ReadBool(scoring);
+  *scoring = true;
+  return json->ReadObject([&](std::string_view key) -> Status {
+    if (key != "type") return json->UnknownField(key);
+    std::string type;
+    VECTRON_RETURN_IF_ERROR(json->ReadString(&type));
+    return type == "bm25" ? OkStatus() : json->Error("expected bm25");
+  });
+}
+
+template <typename T>
+void WriteOption(std::string_view key, const std::optional<T>& option, JsonWriter* json) {
+  if (option.has_value()) json->Key(key).Value(*option);
+}
+
+}  // namespace
+
+Status ReadFieldSchema(JsonReader* json, PayloadIndex* index) {
   if (json->Peek() == JsonReader::Kind::kString) {
     return ReadEnum(json, PayloadTypeFromName, &index->type);
   }
   bool has_type = false;
+  bool has_tokenizer = false;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     if (key == "type") {
       has_type = true;
@@ -51,20 +72,15 @@ Status ReadSchema(JsonReader* json, PayloadIndex* index) {
     if (key == "enable_hnsw") return ReadOptionalBool(json, &index->enable_hnsw);
     if (key == "on_disk") return ReadOptionalBool(json, &index->on_disk);
     if (key == "nested") return RejectUnlessNull(json, "nested indexes are");
-    if (key == "scoring") return RejectUnlessNull(json, "scoring by a text index is");
+    if (key == "scoring") return ReadScoring(json, &index->text.scoring);
+    has_tokenizer |= key == "tokenizer" && json->Peek() != JsonReader::Kind::kNull;
     if (key != "memory") return ReadTextOption(json, key, &index->text);
     return json->TryReadNull() ? OkStatus()
                                : ReadEnum(json, MemoryPlacementFromName, &index->memory);
   }));
+  if (index->text.scoring && !has_tokenizer) index->text.tokenizer = Tokenizer::kAuto;
   return has_type ? OkStatus() : json->Error("'type' is missing");
 }
-
-template <typename T>
-void WriteOption(std::string_view key, const std::optional<T>& option, JsonWriter* json) {
-  if (option.has_value()) json->Key(key).Value(*option);
-}
-
-}  // namespace
 
 StatusOr<FieldIndexRequest> ParseCreateFieldIndex(std::string_view body) {
   FieldIndexRequest request;
@@ -82,7 +98,7 @@ StatusOr<FieldIndexRequest> ParseCreateFieldIndex(std::string_view body) {
         if (has_schema)
           return json->Error("'field_schema' and 'field_type' cannot be used together");
         has_schema = true;
-        return ReadSchema(json, &request.index);
+        return ReadFieldSchema(json, &request.index);
       }));
   if (!has_field) return InvalidArgument("'field_name' is missing");
   if (!has_schema)

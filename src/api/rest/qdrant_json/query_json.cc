@@ -10,6 +10,7 @@
 #include "api/rest/qdrant_json/order_json.h"
 #include "api/rest/qdrant_json/query_kinds.h"
 #include "api/rest/qdrant_json/query_vector.h"
+#include "api/rest/qdrant_json/text_json.h"
 #include "api/rest/qdrant_json/vector_json.h"
 #include "model/select.h"
 
@@ -103,6 +104,10 @@ class QueryReader {
   Status ReadQuery(ParsedQuery* query) {
     prefetch_count_ = 0;
     return ReadRequest(query, [&](std::string_view key, Status* status) {
+      if (key == "highlight") {
+        *status = ReadHighlightOptions(json_, &query->tree.highlight);
+        return true;
+      }
       if (key != "with_prefetch_scores") return TryReadQueryTreeKey(key, &query->tree, status);
       *status = json_->TryReadNull() ? OkStatus()
                                      : json_->ReadBool(&query->tree.reports_prefetch_results);
@@ -370,7 +375,7 @@ StatusOr<ParsedGroupQuery> ParseGroups(std::string_view body, ReadQueryMethod re
         *status = ReadUint32(json, 1, UINT32_MAX, &groups.query.group_size);
       } else if (key == "with_lookup") {
         *status = ReadGroupLookup(json, &groups.lookup);
-      } else if (key == "with_prefetch_scores") {
+      } else if (key == "with_prefetch_scores" || key == "highlight") {
         *status = json->UnknownField(key);
       } else {
         return false;

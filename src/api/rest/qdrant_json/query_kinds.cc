@@ -10,6 +10,7 @@
 #include "api/rest/qdrant_json/formula_json.h"
 #include "api/rest/qdrant_json/order_json.h"
 #include "api/rest/qdrant_json/query_vector.h"
+#include "api/rest/qdrant_json/text_json.h"
 #include "api/rest/qdrant_json/vector_json.h"
 
 namespace vectron::api::rest {
@@ -142,7 +143,8 @@ class QueryObjectParser {
 
   Status ReadMember(std::string_view key) {
     if (key == "text" && json_->Peek() == Kind::kObject) {
-      return json_->Unsupported("text queries are not supported");
+      ++kind_count_;
+      return ReadTextQuery(json_, &tree_->query.emplace<gateway::TextQuery>());
     }
     Status status;
     if (vector_.TryRead(json_, key, &status)) return status;

@@ -1,0 +1,186 @@
+#include "model/text/segmenter.h"
+
+#include <absl/container/inlined_vector.h>
+#include <absl/strings/ascii.h>
+#include <unicode/uchar.h>
+#include <unicode/uscript.h>
+
+#include <algorithm>
+
+#include "model/text/ngrams.h"
+#include "model/text/unicode.h"
+
+namespace vectron {
+namespace {
+
+// How the words of a script are found.
+enum class Writing : uint8_t { kNone, kSpaced, kBigrams, kDictionary };
+
+constexpr std::string_view kZeroWidthNonJoiner = "\u200c";  // Joins the parts of Persian words.
+
+// Whether the character belongs to the one before it: a mark, the vowel or final consonant of a
+// decomposed Korean syllable, a soft hyphen or a joiner.
+bool ExtendsCharacter(int32_t c) {
+  if (c < 0xAD || c == 0x200C) return false;
+  return c == 0xAD || c == 0x200D || c == 0x2060 || (c >= 0x1160 && c <= 0x11FF) ||
+         (U_GET_GC_MASK(c) & U_GC_M_MASK) != 0 || u_hasBinaryProperty(c, UCHAR_GRAPHEME_EXTEND);
+}
+
+Writing WritingOf(int32_t c) {
+  if (!IsWordCharacter(c) || ExtendsCharacter(c)) return Writing::kNone;
+  if (c < 0xE00) return Writing::kSpaced;
+  for (const UScriptCode script :
+       {USCRIPT_HAN, USCRIPT_HIRAGANA, USCRIPT_KATAKANA, USCRIPT_HANGUL}) {
+    if (uscript_hasScript(c, script)) return Writing::kBigrams;
+  }
+  return IsScriptWithoutSpaces(c) ? Writing::kDictionary : Writing::kSpaced;
+}
+
+int32_t FirstCodePoint(std::string_view text) {
+  return text.empty() ? -1 : ConsumeCodePoint(&text);
+}
+
+// Removes and returns the longest prefix whose characters satisfy `is_included`.
+template <typename Predicate>
+std::string_view ConsumeWhile(std::string_view* text, const Predicate& is_included) {
+  const std::string_view all = *text;
+  for (std::string_view rest = all; !rest.empty() && is_included(ConsumeCodePoint(&rest));) {
+    *text = rest;
+  }
+  return all.substr(0, all.size() - text->size());
+}
+
+// Removes and returns the first character and those that extend it.
+std::string_view ConsumeCluster(std::string_view* text) {
+  const std::string_view all = *text;
+  ConsumeCodePoint(text);
+  ConsumeWhile(text, ExtendsCharacter);
+  return all.substr(0, all.size() - text->size());
+}
+
+std::string_view ConsumeRun(std::string_view* text, Writing writing) {
+  return ConsumeWhile(text,
+                      [=](int32_t c) { return WritingOf(c) == writing || ExtendsCharacter(c); });
+}
+
+// Splits a word where the case changes and between letters and digits, as Lucene's
+// WordDelimiterGraphFilter does.
+void VisitParts(std::string_view word, VisitSegment visit) {
+  constexpr size_t kPartsMax = 8;  // A word with more is a hash or encoded data.
+  if (std::all_of(word.begin(), word.end(), absl::ascii_islower)) return;
+  for (const std::string_view article : {"ال", "وال", "بال", "لل"}) {
+    if (word.starts_with(article) && word.size() >= article.size() + 4) {
+      return visit(word.substr(article.size()), SegmentKind::kPart);
+    }
+  }
+  absl::InlinedVector<std::string_view, kPartsMax> parts;
+  const char* begin = word.data();
+  std::string_view rest = word;
+  for (int32_t previous = FirstCodePoint(ConsumeCluster(&rest)); !rest.empty();) {
+    const char* const at = rest.data();
+    const int32_t c = FirstCodePoint(ConsumeCluster(&rest));
+    // "HTTPServer" has two parts, but "URLs" has one.
+    const bool starts_part =
+        u_isdigit(c) != u_isdigit(previous) ||
+        (u_isupper(c) && (u_islower(previous) || (u_islower(FirstCodePoint(rest)) && rest != "s")));
+    previous = c;
+    if (!starts_part) continue;
+    if (parts.size() == kPartsMax - 1) return;
+    parts.emplace_back(begin, at);
+    begin = at;
+  }
+  if (parts.empty()) return;
+  parts.emplace_back(begin, rest.data());
+  for (const std::string_view part : parts) visit(part, SegmentKind::kPart);
+}
+
+// Returns the prefix of `rest` that joins `word` to a following word, or "".
+std::string_view JoinerAfter(std::string_view word, std::string_view rest) {
+  size_t size = std::min(rest.find_first_not_of('_'), rest.size());
+  if (rest.starts_with(kZeroWidthNonJoiner)) size = kZeroWidthNonJoiner.size();
+  const bool is_decimal_point = rest.size() > 1 && rest[0] == '.' &&
+                                absl::ascii_isdigit(word.back()) && absl::ascii_isdigit(rest[1]);
+  if (rest.starts_with('-') || is_decimal_point) size = 1;
+  if (size == 0 || WritingOf(FirstCodePoint(rest.substr(size))) != Writing::kSpaced) return {};
+  return rest.substr(0, size);
+}
+
+// Consumes a word and those that are joined to it.
+void ConsumeJoinedWords(std::string_view* text, VisitSegment visit) {
+  const char* const begin = text->data();
+  std::string_view word;
+  bool has_underscore = false;
+  for (bool is_joined = true; is_joined;) {
+    word = ConsumeRun(text, Writing::kSpaced);
+    visit(word, SegmentKind::kWord);
+    VisitParts(word, visit);
+    const std::string_view joiner = JoinerAfter(word, *text);
+    text->remove_prefix(joiner.size());
+    has_underscore |= joiner.starts_with('_');
+    is_joined = !joiner.empty();
+  }
+  if (word.data() != begin) {
+    visit({begin, text->data()},
+          has_underscore ? SegmentKind::kIdentifier : SegmentKind::kCompound);
+  }
+  for (const std::string_view suffix : {"++", "#"}) {
+    if (word.size() == 1 && text->starts_with(suffix)) {
+      visit({word.data(), 1 + suffix.size()}, SegmentKind::kCompound);
+    }
+  }
+}
+
+void VisitBigrams(std::string_view run, VisitSegment visit) {
+  for (std::string_view previous; !run.empty();) {
+    const std::string_view cluster = ConsumeCluster(&run);
+    const bool is_alone = previous.empty() && run.empty();
+    visit(cluster, is_alone ? SegmentKind::kLoneCharacter : SegmentKind::kCharacter);
+    if (!previous.empty()) visit({previous.data(), run.data()}, SegmentKind::kBigram);
+    previous = cluster;
+  }
+}
+
+}  // namespace
+
+void ForEachSegment(std::string_view text, VisitSegment visit) {
+  while (!text.empty()) {
+    switch (WritingOf(FirstCodePoint(text))) {
+      case Writing::kNone:
+        ConsumeCodePoint(&text);
+        break;
+      case Writing::kSpaced:
+        ConsumeJoinedWords(&text, visit);
+        break;
+      case Writing::kBigrams:
+        VisitBigrams(ConsumeRun(&text, Writing::kBigrams), visit);
+        break;
+      case Writing::kDictionary:
+        ForEachDictionaryWord(ConsumeRun(&text, Writing::kDictionary), [&](std::string_view word) {
+          visit(word, SegmentKind::kWord);
+          ForEachCompoundPart({&word, 1},
+                              [&](std::string_view part) { visit(part, SegmentKind::kPart); });
+        });
+        break;
+    }
+  }
+}
+
+void ForEachOneCharacterWord(std::string_view text,
+                             absl::FunctionRef<void(std::string_view)> visit) {
+  // The first syllables of the particles that Korean attaches to nouns.
+  constexpr std::string_view kParticles = "은는이가을를의에도와과로으만";
+  while (!text.empty()) {
+    ConsumeWhile(&text, [](int32_t c) { return WritingOf(c) != Writing::kBigrams; });
+    const std::string_view run = ConsumeRun(&text, Writing::kBigrams);
+    if (run.empty()) return;
+    ForEachDictionaryWord(run, [&](std::string_view word) {
+      const std::string_view first = FirstCharacters(word, 1);
+      const std::string_view rest = word.substr(first.size());
+      const bool has_particle = !rest.empty() && CountHangul(word) <= 3 &&
+                                kParticles.find(FirstCharacters(rest, 1)) != std::string_view::npos;
+      if (has_particle || (rest.empty() && IsIdeographic(word))) visit(first);
+    });
+  }
+}
+
+}  // namespace vectron

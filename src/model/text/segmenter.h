@@ -1,0 +1,36 @@
+#pragma once
+
+#include <absl/functional/function_ref.h>
+
+#include <cstdint>
+#include <string_view>
+
+// Splits text of any language into the overlapping segments that Tokenizer::kAuto indexes (ADR 92).
+
+namespace vectron {
+
+enum class SegmentKind : uint8_t {
+  // A run of letters and digits. In Thai, Lao, Khmer and Burmese, a word of ICU's dictionaries.
+  kWord,
+  kPart,        // "User" of "getUserName", "8" of "utf8", or an Arabic word without its article.
+  kIdentifier,  // Words that are joined by underscores.
+  kCompound,    // "wi-fi", "1.21.0" or "C++".
+  // Chinese, Japanese and Korean are split into characters and pairs of adjacent characters, as by
+  // Lucene's CJKBigramFilter.
+  kCharacter,
+  kLoneCharacter,  // A character that is in no pair.
+  kBigram,
+};
+
+// `segment` points into the text.
+using VisitSegment = absl::FunctionRef<void(std::string_view segment, SegmentKind kind)>;
+
+// Visits words and characters in text order. Takes linear time.
+void ForEachSegment(std::string_view text, VisitSegment visit);
+
+// Visits the Chinese, Japanese and Korean characters that are probably words of their own, although
+// they have neighbors. Bigrams would find such a word only beside the same neighbor.
+void ForEachOneCharacterWord(std::string_view text,
+                             absl::FunctionRef<void(std::string_view)> visit);
+
+}  // namespace vectron

@@ -1,0 +1,80 @@
+#include "shard/read/term_counts.h"
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/budget.h"
+#include "base/string_map.h"
+#include "shard/index/terms.h"
+
+namespace vectron::shard {
+namespace {
+
+// Returns the first tokens in one scope that match `pattern`, in any segment.
+StatusOr<std::vector<std::string>> FindTokens(const index::Postings& postings,
+                                              const std::string& scope,
+                                              const TermPattern& pattern) {
+  std::vector<index::TermCursor> cursors;
+  for (const index::SegmentPtr& segment : postings.segments()) {
+    cursors.emplace_back(segment.get()).Seek(scope);
+  }
+  const std::string end = scope + LengthTerm(0);
+  std::string target;
+  std::vector<std::string> tokens =
+      FindTerms(pattern, [&](std::string_view from) -> std::optional<std::string_view> {
+        target.assign(scope).append(from);
+        std::string_view least = end;
+        for (index::TermCursor& cursor : cursors) {
+          if (cursor.valid() && cursor.term() < target) cursor.Next();
+          if (cursor.valid() && cursor.term() < target) cursor.Seek(target);
+          if (cursor.valid() && cursor.term() < least) least = cursor.term();
+        }
+        if (least == end) return std::nullopt;
+        return least.substr(scope.size());
+      });
+  for (const index::TermCursor& cursor : cursors) VECTRON_RETURN_IF_ERROR(cursor.status());
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup));
+  return tokens;
+}
+
+}  // namespace
+
+StatusOr<AggregationResult> CountTerms(const TermAggregation& spec, const index::Postings& postings,
+                                       const index::PostingCounter& counter,
+                                       std::string_view tenant) {
+  VECTRON_ASSIGN_OR_RETURN(const auto scopes, ScopesOf(postings, tenant));
+  AggregationResult result;
+  std::map<std::string, uint64_t> counts;
+  MemoryCharge memory;
+  for (const std::string& scope : scopes) {
+    const auto count = [&](const std::string& term) -> StatusOr<uint64_t> {
+      VECTRON_ASSIGN_OR_RETURN(const auto lists, postings.Find(scope + term));
+      return counter.Count(lists);
+    };
+    VECTRON_ASSIGN_OR_RETURN(const uint64_t point_count, count(""));
+    if (point_count == 0) continue;
+    result.point_count += point_count;
+    for (int bit = 0; bit < kLengthBits; ++bit) {
+      VECTRON_ASSIGN_OR_RETURN(const uint64_t with_bit, count(LengthTerm(bit)));
+      result.length_sum += with_bit << bit;
+    }
+    StringSet terms(spec.terms.begin(), spec.terms.end());
+    for (const TermPattern& pattern : spec.patterns) {
+      VECTRON_ASSIGN_OR_RETURN(const auto tokens, FindTokens(postings, scope, pattern));
+      terms.insert(tokens.begin(), tokens.end());
+    }
+    for (const std::string& term : terms) {
+      VECTRON_ASSIGN_OR_RETURN(const uint64_t with_term, count(term));
+      if (with_term == 0) continue;
+      const auto [entry, is_new] = counts.emplace(term, 0);
+      entry->second += with_term;
+      if (is_new) VECTRON_RETURN_IF_ERROR(memory.Add(2 * (sizeof(*entry) + term.size())));
+    }
+  }
+  result.counts.assign(counts.begin(), counts.end());
+  return result;
+}
+
+}  // namespace vectron::shard
