@@ -184,7 +184,7 @@ class ChunkStore:
 
     def _point(self, chunk, vectors):
         models = text.models(self.model).items()
-        vector = {field: {"text": chunk.indexed_text, "model": model} for field, model in models}
+        vector = {field: text.document(chunk.indexed_text, model) for field, model in models}
         if stored := vectors.get(chunk.payload["digest"]):
             vector[text.DENSE] = stored
         payload = {key: value for key, value in chunk.payload.items() if value is not None}

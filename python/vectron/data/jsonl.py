@@ -11,7 +11,7 @@ import msgspec
 import numpy as np
 import orjson
 
-from vectron.data import points
+from vectron.data import points, text
 from vectron.data.errors import TransferError, progress
 from vectron.data.points import FLOAT, BadRow, Document, MultiVector, SparseVector
 from vectron.data.table import (
@@ -112,7 +112,7 @@ class JsonlFile(Table):
 
 def _vector_json(vector):
     if type(vector) is Document:
-        return vector._asdict()
+        return text.document(*vector)
     if type(vector) is SparseVector:
         return {"indices": vector.indices, "values": np.frombuffer(vector.values, FLOAT)}
     if type(vector) is MultiVector:

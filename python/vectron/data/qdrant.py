@@ -168,6 +168,13 @@ class QdrantSource(Source):
         sparse = params.get("sparse_vectors") or {}
         vectors = [_dense_config(name, each, config, warn) for name, each in dense.items()]
         vectors += [_sparse_config(name, each) for name, each in sparse.items()]
+        for name, each in sparse.items():
+            if (each or {}).get("modifier") == "idf":
+                warn(
+                    f"if the sparse vector '{name}' holds BM25 vectors from Qdrant's server, "
+                    "compute them again, or search a text index instead. Vectron's qdrant/bm25 "
+                    "makes other terms for text that is not English, so searches would miss it."
+                )
         metadata = config.get("metadata")
         return Settings(
             config={

@@ -11,6 +11,14 @@ def models(model):
     return ({DENSE: model} if model else {}) | {BM25: "qdrant/bm25"}
 
 
+def document(text, model):
+    """Returns the JSON from which the server computes a vector."""
+    if model != models(None)[BM25]:
+        return {"text": text, "model": model}
+    # This tokenizer also splits Chinese, Japanese and Thai, and is otherwise like the default.
+    return {"text": text, "model": model, "options": {"tokenizer": "multilingual"}}
+
+
 def describe(model):
     if model:
         return f"vectors '{DENSE}' (embedded by {model}) and '{BM25}'"
