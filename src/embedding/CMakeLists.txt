@@ -5,5 +5,6 @@ vectron_library(vectron_embedding
     model_queue.cc
     openai_protocol.cc
     provider_client.cc
+    rerank_protocol.cc
     retry_cache.cc
   DEPS vectron_model vectron_net_http)

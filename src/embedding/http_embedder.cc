@@ -11,7 +11,8 @@
 namespace vectron::embedding {
 
 HttpEmbedder::HttpEmbedder(const std::vector<ModelConfig>& models, Runtime* runtime,
-                           MetricsRegistry* metrics) {
+                           MetricsRegistry* metrics)
+    : kind_(models.front().kind()) {
   for (const ModelConfig& model : models) {
     names_.push_back(model.name);
     queues_.push_back(std::make_unique<ModelQueue>(model, runtime, metrics));
@@ -36,10 +37,10 @@ ModelQueue* HttpEmbedder::FindQueue(std::string_view model) const {
 void HttpEmbedder::Embed(gateway::EmbeddingRequest request, Callback<gateway::Embeddings> done) {
   ModelQueue* const queue = FindQueue(request.model);
   if (queue == nullptr) {
-    return done(InvalidArgument(fmt::format("unknown embedding model '{}'; this server has '{}'",
+    return done(InvalidArgument(fmt::format("unknown {} model '{}'; this server has '{}'", kind_,
                                             request.model, fmt::join(names_, "', '"))));
   }
-  auto respond = [context = fmt::format("embedding model '{}'", request.model),
+  auto respond = [context = fmt::format("{} model '{}'", kind_, request.model),
                   done = std::move(done)](StatusOr<gateway::Embeddings> vectors) mutable {
     vectors.ok() ? done(std::move(vectors)) : done(Annotate(vectors.status(), context));
   };

@@ -13,11 +13,13 @@ namespace vectron::embedding {
 
 class ModelQueue;
 
-// Embeds texts with the models that the operator has configured. It contacts a provider only on
-// behalf of a request, so providers need not be running when the node starts. Thread-safe.
+// Runs the embedding models that the operator has configured, or the reranking models. It contacts
+// a provider only on behalf of a request, so providers need not be running when the node starts.
+// Thread-safe.
 class HttpEmbedder final : public gateway::Embedder {
  public:
-  // `runtime` and `metrics` must outlive the embedder.
+  // `models` has one kind of model, and at least one. `runtime` and `metrics` must outlive the
+  // embedder.
   HttpEmbedder(const std::vector<ModelConfig>& models, Runtime* runtime, MetricsRegistry* metrics);
   ~HttpEmbedder() override;
 
@@ -30,6 +32,7 @@ class HttpEmbedder final : public gateway::Embedder {
   // Returns the queue of `model`, or else that of kAnyModel, or else null.
   ModelQueue* FindQueue(std::string_view model) const;
 
+  const std::string_view kind_;  // See ModelConfig::kind.
   std::vector<std::string> names_;
   std::vector<std::unique_ptr<ModelQueue>> queues_;  // In the order of `names_`.
 };

@@ -222,6 +222,12 @@ void ModelQueue::RetryOrFail(Batch batch, const ProviderClient::Result& result) 
     job.batches.emplace_front(batch.texts.begin() + static_cast<ptrdiff_t>(half),
                               batch.texts.end());
     batch.texts.resize(half);
+  } else if (TextInputPtr& input = job.request.texts[batch.texts.front()];
+             result.is_input_rejected && !job.request.rerank_query.empty() &&
+             input->text.size() > kShortTextBytes) {
+    // No other batch has this text.
+    const std::string_view half = TruncateUtf8(input->text, input->text.size() / 2);
+    input = std::make_shared<TextInput>(TextInput{.text = std::string(half)});
   } else if (result.is_input_rejected) {
     const size_t index = batch.texts.front();
     return FailJob(batch.job,

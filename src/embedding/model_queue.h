@@ -24,9 +24,10 @@ namespace vectron::embedding {
 // client gets two turns in a row while another waits.
 //
 // A batch whose input the provider rejects is split in halves, until a single text is rejected. A
-// batch that meets a rate limit pauses its request, which holds no thread meanwhile. Any other
-// error fails the request once its calls in flight have ended, and the RetryCache keeps what was
-// computed.
+// reranker then gets ever shorter beginnings of that text, because one long stored text must not
+// fail every query that finds it. A batch that meets a rate limit pauses its request, which holds
+// no thread meanwhile. Any other error fails the request once its calls in flight have ended, and
+// the RetryCache keeps what was computed.
 //
 // The queue of kAnyModel serves many models. It has spare threads, which give a model one call even
 // if others use all of `concurrency`. Thread-safe.

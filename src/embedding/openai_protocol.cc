@@ -16,11 +16,6 @@ namespace {
 
 namespace dom = simdjson::dom;
 
-Status MalformedResponse(std::string_view problem) {
-  return MakeError(Reason::kUnavailable,
-                   fmt::format("the provider's response is malformed: {}", problem));
-}
-
 Status DecodeVector(dom::element item, std::vector<float>* vector) {
   dom::array components;
   if (item["embedding"].get(components) != simdjson::SUCCESS || components.size() == 0 ||
@@ -50,6 +45,11 @@ bool ContainsPartOf(std::string_view text, std::string_view secret) {
 }
 
 }  // namespace
+
+Status MalformedResponse(std::string_view problem) {
+  return MakeError(Reason::kUnavailable,
+                   fmt::format("the provider's response is malformed: {}", problem));
+}
 
 std::string_view TruncateUtf8(std::string_view text, size_t bytes_max) {
   if (text.size() <= bytes_max) return text;

@@ -29,6 +29,9 @@ StatusOr<gateway::Embeddings> DecodeResponse(std::string_view body, size_t count
 // or if it contains a part of `api_key`.
 std::string DecodeErrorMessage(std::string_view body, std::string_view api_key);
 
+// Returns UNAVAILABLE.
+Status MalformedResponse(std::string_view problem);
+
 // Returns the longest prefix of the UTF-8 `text` that has whole characters and at most `bytes_max`.
 std::string_view TruncateUtf8(std::string_view text, size_t bytes_max);
 

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/logging.h"
+#include "embedding/rerank_protocol.h"
 
 namespace vectron::embedding {
 namespace {
@@ -20,8 +21,6 @@ constexpr milliseconds kRetryDelays[] = {milliseconds(100), milliseconds(500)};
 // If the provider asks for a longer delay than this, the client is told to retry instead.
 constexpr std::chrono::seconds kRetryDelayMax{5};
 constexpr milliseconds kAbortCheckPeriod{50};
-// No model finds a text of this length too long.
-constexpr size_t kShortTextBytes = 64;
 // How often a text must fail, while its beginning succeeds, before it counts as too long.
 constexpr int kOverlongFailureCount = 3;
 
@@ -85,7 +84,7 @@ ProviderClient::ProviderClient(ModelConfig config, Runtime* runtime, MetricsRegi
                    .Register(*metrics)),
       texts_(prometheus::BuildCounter()
                  .Name("vectron_embedding_texts_total")
-                 .Help("Texts that providers have embedded")
+                 .Help("Texts that providers have embedded or scored")
                  .Register(*metrics)
                  .Add({{"model", config_.name}})),
       retries_(prometheus::BuildCounter()
@@ -127,7 +126,8 @@ ProviderClient::Result ProviderClient::Exchange(const Call& call,
   for (int failure_count = 1;; ++failure_count) {
     const StatusOr<Response> response = Send(call, texts);
     if (!response.ok()) return {response.status()};
-    if (response->status == 200) return {DecodeResponse(response->body, texts.size())};
+    const auto decode = config_.is_reranker() ? DecodeRerankResponse : DecodeResponse;
+    if (response->status == 200) return {decode(response->body, texts.size())};
     Result error = ErrorOf(*response);
     if (response->status != 500 || beginning.size() == longest.size()) return error;
     const StatusOr<Response> probe = Send(call, std::span(&beginning, 1));
@@ -146,6 +146,10 @@ StatusOr<ProviderClient::Response> ProviderClient::Send(const Call& call,
                                                         std::span<const std::string_view> texts) {
   // Providers compare names exactly, so use the operator's spelling if there is one.
   const std::string& model = config_.name == kAnyModel ? call.request.model : config_.name;
+  if (config_.is_reranker()) {
+    return SendWithRetries(call,
+                           EncodeRerankRequest(config_, model, call.request.rerank_query, texts));
+  }
   const auto send = [&](FloatFormat format) {
     return SendWithRetries(call, EncodeRequest(config_, model, call.request.role, texts, format));
   };
@@ -210,8 +214,9 @@ ProviderClient::Result ProviderClient::ErrorOf(const Response& response) const {
   const std::string detail = DecodeErrorMessage(response.body, config_.api_key);
   if (status == 404 && (detail.empty() || detail == "Not Found")) {
     // A provider explains an unknown model, so this is an unknown route.
-    return {MakeError(Reason::kUnavailable,
-                      message + ": check the model's url on this server; it usually ends in /v1")};
+    message += ": check the model's url on this server";
+    if (!config_.is_reranker()) message += "; it usually ends in /v1";
+    return {MakeError(Reason::kUnavailable, message)};
   }
   if (!detail.empty()) message += ": " + detail;
   // No wait helps a call that has more tokens than OpenAI's rate limit allows in a minute.
@@ -235,7 +240,7 @@ void ProviderClient::RecordOutcome(const Status& status) {
   batches_.Add({{"model", config_.name}, {"result", result}}).Increment();
   if (status.ok()) {
     if (is_failing_.exchange(false)) {
-      VECTRON_LOG_INFO("embedding model '{}' works again", config_.name);
+      VECTRON_LOG_INFO("{} model '{}' works again", config_.kind(), config_.name);
     }
     return;
   }
@@ -243,7 +248,8 @@ void ProviderClient::RecordOutcome(const Status& status) {
                                    reason == Reason::kDeadlineExceeded ||
                                    reason == Reason::kRateLimited;
   if (is_provider_failure && !is_failing_.exchange(true)) {
-    VECTRON_LOG_WARN("embedding model '{}': {}", config_.name, std::string(status.message()));
+    VECTRON_LOG_WARN("{} model '{}': {}", config_.kind(), config_.name,
+                     std::string(status.message()));
   }
 }
 

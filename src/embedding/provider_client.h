@@ -14,6 +14,9 @@
 
 namespace vectron::embedding {
 
+// No model finds a text of this length too long.
+inline constexpr size_t kShortTextBytes = 64;
+
 // A blocking client for the provider of one model. Thread-safe.
 class ProviderClient {
  public:

@@ -17,6 +17,7 @@ std::string CacheKeyOf(const gateway::EmbeddingRequest& request, size_t index) {
   Sha256 hash;
   hash.Update(fmt::format("{} {} {} {} {} ", request.client.value(), static_cast<int>(request.role),
                           request.dimension, request.model.size(), request.model));
+  hash.Update(fmt::format("{} {} ", request.rerank_query.size(), request.rerank_query));
   hash.Update(request.texts[index]->text);
   return hash.FinishHex();
 }

@@ -28,6 +28,7 @@ vectron_library(vectron_gateway
     query/query_dispatch.cc
     query/query_executor.cc
     query/query_plan.cc
+    query/rerank.cc
     query/vector_lookup.cc
     read_requests.cc
     replica_selector.cc

@@ -223,6 +223,13 @@ class DataGateway {
   // field, LIMIT_EXCEEDED, COLLECTION_NOT_FOUND, and those of Embedder::Embed.
   virtual void Embed(std::string collection, std::vector<TextSlot> slots, TextRole role,
                      RequestOptions options, Callback<EmbedResult> done) = 0;
+  // Returns the score of each of `texts`, with the errors of Embedder::Embed. Only the stages of a
+  // query call this, after the query was authorized, so wrappers of the gateway do not forward it.
+  virtual void Rerank(const std::string& /*collection*/, const RerankQuery& /*query*/,
+                      const std::vector<TextInputPtr>& /*texts*/, const RequestOptions& /*options*/,
+                      Callback<std::vector<float>> done) {
+    done(MakeError(Reason::kUnsupported, "only a query can rerank"));
+  }
 
   virtual void Search(std::string collection, std::vector<SearchQuery> queries, Select select,
                       RequestOptions options, Callback<SearchResult> done) = 0;

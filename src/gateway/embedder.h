@@ -14,18 +14,20 @@ namespace vectron::gateway {
 
 struct EmbeddingRequest {
   std::string model;                // Overrides the texts' own `model`.
-  std::vector<TextInputPtr> texts;  // Not empty.
+  std::vector<TextInputPtr> texts;  // If empty, only the name of the model is checked.
   TextRole role = TextRole::kDocument;
   uint32_t dimension = 0;  // The dimension that the vectors must have, or 0 for any.
   Deadline deadline = kNoDeadline;
   const std::atomic<bool>* cancelled = nullptr;  // See RequestOptions::cancelled.
   ClientId client = {};
+  // Set only for a reranking model, whose "vector" for a text is its score for this query.
+  std::string rerank_query = {};
 };
 
 // One vector per text, in the same order. All components are finite.
 using Embeddings = std::vector<std::vector<float>>;
 
-// Computes dense vectors from texts. Implemented in src/embedding. Thread-safe.
+// Computes dense vectors or relevance scores from texts. Implemented in src/embedding. Thread-safe.
 class Embedder {
  public:
   virtual ~Embedder() = default;

@@ -103,6 +103,12 @@ class GatewayImpl final : public Gateway {
                std::move(done));
   }
 
+  void Rerank(const std::string& collection, const RerankQuery& query,
+              const std::vector<TextInputPtr>& texts, const RequestOptions& options,
+              Callback<std::vector<float>> done) override {
+    ScoreTexts(&core_, collection, query, texts, options, std::move(done));
+  }
+
   void Search(std::string collection, std::vector<SearchQuery> queries, Select select,
               RequestOptions options, Callback<SearchResult> done) override {
     options.deadline = ReadDeadline(options.deadline);

@@ -111,6 +111,7 @@ struct GatewayOptions {
   Runtime* runtime = nullptr;
   MetricsRegistry* metrics = nullptr;
   Embedder* embedder = nullptr;  // Null if there are no embedding models.
+  Embedder* reranker = nullptr;  // Null if there are no reranking models.
   NodeId node;                   // This node's id.
   // Returns the worker on a node, or null if the node is unknown. Must be thread-safe, and the
   // worker must outlive the gateway.

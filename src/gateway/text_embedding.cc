@@ -253,6 +253,39 @@ void EmbedTexts(Core* core, std::string collection, std::vector<TextSlot> slots,
       ->Run();
 }
 
+void ScoreTexts(Core* core, const std::string& collection, const RerankQuery& query,
+                const std::vector<TextInputPtr>& texts, const RequestOptions& options,
+                Callback<std::vector<float>> done) {
+  Embedder* const reranker = core->options().reranker;
+  if (reranker == nullptr) {
+    return done(InvalidArgument(
+        fmt::format("cannot rerank with the model '{}': this server has no reranking models; "
+                    "start it with --rerank-model",
+                    query.model)));
+  }
+  auto finish = [core, key = SchedulingKeyOfRequest(collection, options), budget = options.budget,
+                 trace = options.trace,
+                 done = std::move(done)](StatusOr<Embeddings> vectors) mutable {
+    if (trace != nullptr) trace->EndStage("rerank");
+    core->RunOnComputePool(key, budget,
+                           [done = std::move(done), vectors = std::move(vectors)]() mutable {
+                             if (!vectors.ok()) return done(vectors.status());
+                             std::vector<float> scores;
+                             for (const auto& vector : *vectors) scores.push_back(vector.front());
+                             done(std::move(scores));
+                           });
+  };
+  reranker->Embed({.model = query.model,
+                   .texts = texts,
+                   .role = TextRole::kQuery,
+                   .dimension = 1,
+                   .deadline = options.deadline,
+                   .cancelled = options.cancelled,
+                   .client = options.client,
+                   .rerank_query = query.text},
+                  std::move(finish));
+}
+
 Status CheckEmbeddingModels(const CollectionConfig& config, const std::vector<FieldModel>& used) {
   for (const FieldModel& use : used) {
     const VectorConfig* const field = FindVectorField(config.vectors, use.field);

@@ -38,6 +38,11 @@ inline void TakeTexts(MatrixQuery*, std::vector<TextSlot>*) {}
 void EmbedTexts(Core* core, std::string collection, std::vector<TextSlot> slots, TextRole role,
                 RequestOptions options, Callback<EmbedResult> done);
 
+// Implements Gateway::Rerank. `done` may run inline, but never on a thread of the reranker.
+void ScoreTexts(Core* core, const std::string& collection, const RerankQuery& query,
+                const std::vector<TextInputPtr>& texts, const RequestOptions& options,
+                Callback<std::vector<float>> done);
+
 // Returns UNAVAILABLE if one of the vector fields in `used` records another model.
 Status CheckEmbeddingModels(const CollectionConfig& config, const std::vector<FieldModel>& used);
 

@@ -740,7 +740,7 @@ std::span<const Setting> ServeSettings() {
     };
     add("General", GeneralSettings());
     add("Observability", ObservabilitySettings());
-    add("Text embedding", EmbeddingSettings());
+    add("Text embedding and reranking", EmbeddingSettings());
     add("Access control", AccessSettings());
     add("TLS", TlsSettings());
     add("Cluster", ClusterSettings());

@@ -83,6 +83,7 @@ struct ServeConfig {
   std::vector<std::pair<std::string, std::string>> labels;
   std::map<std::string, std::string> backup_targets;  // URLs by name
   std::vector<embedding::ModelConfig> embedding_models;
+  std::vector<embedding::ModelConfig> rerank_models;
   std::string log_level = "info";
   bool logs_json = false;
   int slow_request_ms = 500;

@@ -19,6 +19,7 @@ namespace vectron::server {
 namespace {
 
 using embedding::ModelConfig;
+using embedding::Protocol;
 
 StatusOr<uint32_t> ParseModelCount(const std::string& text, uint32_t high) {
   uint32_t count = 0;
@@ -26,8 +27,8 @@ StatusOr<uint32_t> ParseModelCount(const std::string& text, uint32_t high) {
   return InvalidArgument(fmt::format("must be an integer from 1 to {}", high));
 }
 
-// Converts a base URL to that of the embeddings endpoint.
-StatusOr<std::string> ParseProviderUrl(const std::string& text) {
+// Converts a base URL to that of the model's endpoint.
+StatusOr<std::string> ParseProviderUrl(const std::string& text, const ModelConfig& model) {
   std::string url = text.substr(0, text.find('?'));
   const std::string query = text.substr(url.size());
   while (url.ends_with('/')) url.pop_back();
@@ -37,7 +38,8 @@ StatusOr<std::string> ParseProviderUrl(const std::string& text) {
         "must be an http:// or https:// URL without a user, password or fragment, such as "
         "http://localhost:11434/v1");
   }
-  if (!url.ends_with("/embeddings")) url += "/embeddings";
+  const std::string_view route = model.is_reranker() ? "/rerank" : "/embeddings";
+  if (!url.ends_with(route)) url += route;
   return url + query;
 }
 
@@ -59,7 +61,7 @@ Status SetModelOption(const std::string& key, const std::string& value, ModelCon
   if (key == "name") {
     model->name = value;
   } else if (key == "url") {
-    VECTRON_ASSIGN_OR_RETURN(model->url, ParseProviderUrl(value));
+    VECTRON_ASSIGN_OR_RETURN(model->url, ParseProviderUrl(value, *model));
   } else if (key == "provider-model") {
     model->provider_model = value;
   } else if (key == "api-key") {
@@ -78,10 +80,13 @@ Status SetModelOption(const std::string& key, const std::string& value, ModelCon
     model->query_prefix = value;
   } else if (key == "passage-prefix") {
     model->passage_prefix = value;
-  } else if (key == "send-input-type") {
+  } else if (key == "protocol" && model->is_reranker()) {
+    if (value != "cohere" && value != "tei") return InvalidArgument("must be cohere or tei");
+    model->protocol = value == "tei" ? Protocol::kTei : Protocol::kCohere;
+  } else if (key == "send-input-type" && !model->is_reranker()) {
     if (value != "true" && value != "false") return InvalidArgument("must be true or false");
     model->sends_input_type = value == "true";
-  } else if (key == "dimensions") {
+  } else if (key == "dimensions" && !model->is_reranker()) {
     VECTRON_ASSIGN_OR_RETURN(model->dimensions, ParseModelCount(value, kDimensionMax));
   } else if (key == "batch-size") {
     VECTRON_ASSIGN_OR_RETURN(model->batch_size, ParseModelCount(value, 2048));
@@ -108,30 +113,34 @@ Status AddModel(ModelConfig model, ServeConfig* config) {
   if (IsSameModel(model.name, kBm25Model)) {
     return InvalidArgument(fmt::format("the model {} is built in", kBm25Model));
   }
-  for (const ModelConfig& other : config->embedding_models) {
+  if (model.protocol == Protocol::kTei && !model.provider_model.empty()) {
+    return InvalidArgument("the protocol tei has no provider-model");
+  }
+  auto& models = model.is_reranker() ? config->rerank_models : config->embedding_models;
+  for (const ModelConfig& other : models) {
     if (!IsSameModel(other.name, model.name)) continue;
     return InvalidArgument(fmt::format("model '{}' is defined twice", model.name));
   }
-  config->embedding_models.push_back(std::move(model));
+  models.push_back(std::move(model));
   return OkStatus();
 }
 
 // Parses "NAME=URL,...".
-Status AddShortModels(const std::string& list, ServeConfig* config) {
+Status AddShortModels(const std::string& list, Protocol protocol, ServeConfig* config) {
   for (const absl::string_view item : absl::StrSplit(list, ',')) {
     const std::string text(absl::StripAsciiWhitespace(item));
     const size_t equals = text.find('=');
     if (equals == std::string::npos) return InvalidArgument("must be NAME=URL or a YAML mapping");
-    ModelConfig model{.name = text.substr(0, equals)};
-    VECTRON_ASSIGN_OR_RETURN(model.url, ParseProviderUrl(text.substr(equals + 1)));
+    ModelConfig model{.name = text.substr(0, equals), .protocol = protocol};
+    VECTRON_ASSIGN_OR_RETURN(model.url, ParseProviderUrl(text.substr(equals + 1), model));
     VECTRON_RETURN_IF_ERROR(AddModel(std::move(model), config));
   }
   return OkStatus();
 }
 
-Status AddYamlModel(const YAML::Node& node, ServeConfig* config) {
-  if (!node.IsMap()) return AddShortModels(node.Scalar(), config);
-  ModelConfig model;
+Status AddYamlModel(const YAML::Node& node, Protocol protocol, ServeConfig* config) {
+  if (!node.IsMap()) return AddShortModels(node.Scalar(), protocol, config);
+  ModelConfig model{.protocol = protocol};
   for (const auto& option : node) {
     const std::string& key = option.first.Scalar();
     const Status status = option.second.IsScalar()
@@ -144,13 +153,17 @@ Status AddYamlModel(const YAML::Node& node, ServeConfig* config) {
   return AddModel(std::move(model), config);
 }
 
-Status ParseEmbeddingModels(std::string_view value, ServeConfig* config) {
+// The default protocol decides whether these are embedding or reranking models.
+template <Protocol kDefault>
+Status ParseModels(std::string_view value, ServeConfig* config) {
   const std::string text(absl::StripAsciiWhitespace(std::string(value)));
-  if (!text.starts_with('{') && !text.starts_with('[')) return AddShortModels(text, config);
+  if (!text.starts_with('{') && !text.starts_with('['))
+    return AddShortModels(text, kDefault, config);
   try {
     const YAML::Node root = YAML::Load(text);
-    if (!root.IsSequence()) return AddYamlModel(root, config);
-    for (const YAML::Node& item : root) VECTRON_RETURN_IF_ERROR(AddYamlModel(item, config));
+    if (!root.IsSequence()) return AddYamlModel(root, kDefault, config);
+    for (const YAML::Node& item : root)
+      VECTRON_RETURN_IF_ERROR(AddYamlModel(item, kDefault, config));
     return OkStatus();
   } catch (const YAML::Exception& error) {
     return InvalidArgument(fmt::format("invalid YAML at character {}", error.mark.pos + 1));
@@ -169,7 +182,16 @@ std::vector<Setting> EmbeddingSettings() {
                "query-prefix: Q, passage-prefix: P}; may be repeated",
        .repeatable = true,
        .takes_yaml = true,
-       .parse = ParseEmbeddingModels,
+       .parse = ParseModels<Protocol::kOpenAi>,
+       .show = [](const ServeConfig&) { return std::string(); }},
+      {.name = "rerank-model",
+       .value_name = "NAME=URL",
+       .help = "model that queries can rerank with, and the base URL of its Cohere-compatible API, "
+               "e.g. bge=http://localhost:8000/v1; takes a YAML mapping as --embedding-model does, "
+               "such as {name: N, url: U, protocol: tei}; may be repeated",
+       .repeatable = true,
+       .takes_yaml = true,
+       .parse = ParseModels<Protocol::kCohere>,
        .show = [](const ServeConfig&) { return std::string(); }},
   };
 }

@@ -549,15 +549,18 @@ bool Node::IsDecommissioned() {
 }
 
 void Node::Serve() {
-  if (!config_.embedding_models.empty()) {
-    embedder_ = std::make_unique<embedding::HttpEmbedder>(config_.embedding_models, runtime_,
-                                                          metrics_.get());
-  }
+  const auto make_embedder = [this](const std::vector<embedding::ModelConfig>& models) {
+    if (models.empty()) return std::unique_ptr<embedding::HttpEmbedder>();
+    return std::make_unique<embedding::HttpEmbedder>(models, runtime_, metrics_.get());
+  };
+  embedder_ = make_embedder(config_.embedding_models);
+  reranker_ = make_embedder(config_.rerank_models);
   gateway_ = gateway::MakeGateway({
       .placement = network_->placement(),
       .runtime = runtime_,
       .metrics = metrics_.get(),
       .embedder = embedder_.get(),
+      .reranker = reranker_.get(),
       .node = identity_.node,
       .find_worker = std::bind_front(&Node::FindWorker, this),
       .local_status =
@@ -688,11 +691,13 @@ Status Node::ListenAll() {
                                  .read_only_api_key = config_.read_only_api_key,
                                  .jwt_audience = config_.jwt_audience});
   api::rest::RestOptions rest_options;
-  for (const embedding::ModelConfig& model : config_.embedding_models) {
-    rest_options.embedding_models.push_back(model.name);
-    // A request without a timeout must be able to wait for the slowest provider, and then run.
-    rest_options.default_timeout = std::max<std::chrono::milliseconds>(
-        rest_options.default_timeout, model.timeout + kTimeAfterEmbedding);
+  for (const auto* models : {&config_.embedding_models, &config_.rerank_models}) {
+    for (const embedding::ModelConfig& model : *models) {
+      if (!model.is_reranker()) rest_options.embedding_models.push_back(model.name);
+      // A request without a timeout must be able to wait for the slowest provider, and then run.
+      rest_options.default_timeout = std::max<std::chrono::milliseconds>(
+          rest_options.default_timeout, model.timeout + kTimeAfterEmbedding);
+    }
   }
   const api::GrpcServiceOptions service_options{.access = access_.get(),
                                                 .runtime = runtime_,
@@ -767,6 +772,7 @@ void Node::Stop(std::chrono::milliseconds grace) {
     grpc_stop.Join();
   }
   if (embedder_ != nullptr) embedder_->Stop();
+  if (reranker_ != nullptr) reranker_->Stop();
   if (worker_ != nullptr) {
     worker_->Stop(deadline);
     time_file_->Save(worker_->Time());

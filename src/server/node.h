@@ -221,6 +221,7 @@ class Node {
   std::unique_ptr<PlacementMember> placement_;
   std::unique_ptr<worker::Worker> worker_;
   std::unique_ptr<embedding::HttpEmbedder> embedder_;  // null if there are no models
+  std::unique_ptr<embedding::HttpEmbedder> reranker_;  // likewise
   std::unique_ptr<gateway::Gateway> gateway_;
   std::unique_ptr<backup::BackupEngine> backups_;
   std::unique_ptr<ReadinessChecker> readiness_checker_;

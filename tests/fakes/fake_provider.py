@@ -1,4 +1,4 @@
-"""An embedding provider that speaks OpenAI's protocol and misbehaves on request."""
+"""A provider of embedding and reranking models that misbehaves on request."""
 
 import collections
 import contextlib
@@ -9,12 +9,26 @@ import threading
 
 DIMENSION = 4
 AZURE_PATH = "/v1/deployments/d/embeddings?api-version=2024-10-21"
+# For each route, the member of a call that has its texts.
+_ROUTES = {
+    "/v1/embeddings": "input",
+    AZURE_PATH: "input",
+    "/v1/rerank": "documents",
+    "/v1/tei/rerank": "texts",
+}
 
 
 def embedding(text, model, dimension=DIMENSION):
     """The provider's vector for a text. Its components are exact as 32-bit floats."""
     digest = hashlib.shake_128(f"{model} {text}".encode()).digest(dimension)
     return [(byte - 128) / 64 for byte in digest]
+
+
+def _ranking(query, texts, key):
+    """The score of a text is the number of its words that the query has. The best is first."""
+    scores = [sum(word in query.split() for word in text.split()) for text in texts]
+    ranking = [{"index": i, key: score} for i, score in enumerate(scores)]
+    return sorted(ranking, key=lambda item: -item[key])
 
 
 def _items(count, **members):
@@ -73,8 +87,8 @@ class FakeProvider(http.server.ThreadingHTTPServer):
         self.shutdown()
         self.server_close()
 
-    def respond(self, call):
-        texts = call["input"]
+    def respond(self, call, member):
+        texts = call[member]
         self.seen.update(texts)
         self.calls.append(call)
         if refusal := self.refuse and self.refuse(call):
@@ -87,6 +101,10 @@ class FakeProvider(http.server.ThreadingHTTPServer):
         if "stall" in texts:
             self.resume.wait()
         self.embedded += texts
+        if member == "documents":
+            return 200, {"results": _ranking(call["query"], texts, "relevance_score")}
+        if member == "texts":
+            return 200, _ranking(call["query"], texts, "score")
         dimension = call.get("dimensions", DIMENSION)
         data = [
             {"index": i, "embedding": embedding(text, call["model"], dimension)}
@@ -102,8 +120,8 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         call["role"] = self.headers["X-Vectron-Input-Type"]
         if self.path == AZURE_PATH:
             call["key"] = self.headers["api-key"]
-        is_known = self.path in ("/v1/embeddings", AZURE_PATH)
-        response = self.server.respond(call) if is_known else (404, b"")
+        member = _ROUTES.get(self.path)
+        response = self.server.respond(call, member) if member else (404, b"")
         if response is None:
             return
         status, body, *headers = response

@@ -37,8 +37,9 @@ constexpr uint32_t kPrefetchGrowthFactor = 4;
 constexpr int kPrefetchGrowthsMax = 2;
 
 // Sets the limit of each prefetch, at any depth, that has none of its own. Returns whether there is
-// such a prefetch.
+// such a prefetch. The candidates of a reranker are too costly to be multiplied unasked.
 bool SetDefaultPrefetchLimits(uint32_t limit, QueryTree* tree) {
+  if (std::holds_alternative<RerankQuery>(tree->query)) return false;
   bool has_any = false;
   for (QueryTree& prefetch : tree->prefetches) {
     if (prefetch.has_default_limit) prefetch.limit = limit;
@@ -87,6 +88,8 @@ class RoundPlanner {
         prefetch_limit_(SaturatingProduct(std::max(query.query.limit, QueryTree().limit),
                                           query.group_size, kRoundHitsMax)) {
     if (has_fixed_candidates_) round_limit_ = std::max(round_limit_, kFirstCandidateCount);
+    // A second round would pay for the same scores again.
+    if (std::holds_alternative<RerankQuery>(query.query.query)) round_limit_ = kRoundHitsMax;
   }
 
   QueryTree NextQuery(const GroupCollector& groups) {

@@ -146,6 +146,10 @@ Status QueryExecutor::PlanNode(QueryNode* node) {
     return InvalidArgument(
         "Bad request: Fusion queries cannot be combined with the 'using' field.");
   }
+  if (const auto* rerank = std::get_if<RerankQuery>(&tree.query)) {
+    node->formula_fields = SelectPaths(rerank->fields);
+    reads_records_inline_ = true;
+  }
   if (auto* formula = std::get_if<FormulaQuery>(&node->tree->query)) {
     AddTextIndexOptions(payload_schema_, &formula->formula);
     node->formula_fields = PayloadFieldsOf(formula->formula);
@@ -207,7 +211,7 @@ Task<> QueryExecutor::ComputeIdfWeights() {
 Task<> QueryExecutor::RunStages() {
   while (true) {
     VECTRON_CO_RETURN_IF_ERROR(RunWithBudget(budget(), [&] { return PlanStage(); }));
-    if (searches_.empty() && scrolls_.empty()) co_return OkStatus();
+    if (searches_.empty() && scrolls_.empty() && reranks_.empty()) co_return OkStatus();
     VECTRON_CO_RETURN_IF_ERROR(co_await AwaitAll([&](WaitGroup* calls) { SendStage(calls); }));
     VECTRON_CO_RETURN_IF_ERROR(RunWithBudget(budget(), [&] { return ProcessStage(); }));
   }
@@ -216,9 +220,10 @@ Task<> QueryExecutor::RunStages() {
 Status QueryExecutor::PlanStage() {
   searches_.clear();
   scrolls_.clear();
+  reranks_.clear();
   stage_memory_.Release();
   for (const auto& node : nodes_) {
-    if (searches_.size() + scrolls_.size() == kCallsPerStageMax) break;
+    if (searches_.size() + scrolls_.size() + reranks_.size() == kCallsPerStageMax) break;
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kStep));
     const bool is_ready =
         !node->is_done && std::all_of(node->prefetches.begin(), node->prefetches.end(),
@@ -230,6 +235,7 @@ Status QueryExecutor::PlanStage() {
 }
 
 Status QueryExecutor::ScheduleNode(QueryNode* node) {
+  if (std::holds_alternative<RerankQuery>(node->tree->query)) return AddRerank(node);
   if (IsFusionOrFormula(*node->tree)) return FuseOrRescore(node);
   const bool is_empty =
       !node->prefetches.empty() &&
@@ -270,11 +276,27 @@ Status QueryExecutor::FuseOrRescore(QueryNode* node) {
     VECTRON_ASSIGN_OR_RETURN(hits,
                              ScoreByFormula(std::get<FormulaQuery>(node->tree->query), lists));
   }
-  if (node->tree->params.has_score_threshold()) {
-    const float threshold = node->tree->params.score_threshold();
-    std::erase_if(hits, [&](const ScoredRecord& hit) { return hit.score < threshold; });
-  }
   return CompleteNode(node, std::move(hits));
+}
+
+Status QueryExecutor::AddRerank(QueryNode* node) {
+  VECTRON_ASSIGN_OR_RETURN(RerankCandidates candidates, TakeRerankCandidates(node, &stage_memory_));
+  reranked_count_ += candidates.texts.size();
+  if (reranked_count_ > kRerankTextsMax) {
+    return MakeError(Reason::kLimitExceeded,
+                     fmt::format("the request has more than {} candidates for reranking; lower "
+                                 "the limits of the prefetches",
+                                 kRerankTextsMax));
+  }
+  reranks_.push_back({node, std::move(candidates)});
+  return OkStatus();
+}
+
+Status QueryExecutor::CompleteRerank(RerankCall* call) {
+  std::vector<ScoredRecord>& hits = call->candidates.hits;
+  for (size_t i = 0; i < hits.size(); ++i) hits[i].score = call->scores[i];
+  SortByScore(&hits);
+  return CompleteNode(call->node, std::move(hits));
 }
 
 const std::vector<PointId>& QueryExecutor::ReferencedIds(const QueryNode& node) const {
@@ -370,6 +392,10 @@ Status QueryExecutor::AddScroll(QueryNode* node) {
 }
 
 void QueryExecutor::SendStage(WaitGroup* calls) {
+  for (RerankCall& call : reranks_) {
+    gateway_->Rerank(collection_, std::get<RerankQuery>(call.node->tree->query),
+                     call.candidates.texts, options_, calls->AddCall(&call.scores));
+  }
   for (SearchCall& call : searches_) {
     const QueryNode* sole_node = call.nodes.size() == 1 ? call.nodes.front() : nullptr;
     gateway_->Search(
@@ -431,6 +457,7 @@ Status QueryExecutor::ProcessStage() {
     }
     VECTRON_RETURN_IF_ERROR(CompleteNode(call.node, std::move(hits)));
   }
+  for (RerankCall& call : reranks_) VECTRON_RETURN_IF_ERROR(CompleteRerank(&call));
   // Later stages must see at least the state that this stage saw.
   options_.consistency = Consistency::kSession;
   options_.session = result_.token;
@@ -444,6 +471,10 @@ Status QueryExecutor::CompleteNode(QueryNode* node, std::vector<ScoredRecord> hi
   std::erase_if(hits, [&](const ScoredRecord& hit) {
     return std::binary_search(referenced_ids.begin(), referenced_ids.end(), hit.record.id);
   });
+  if (IsFusionOrFormula(tree) && tree.params.has_score_threshold()) {
+    const float threshold = tree.params.score_threshold();
+    std::erase_if(hits, [&](const ScoredRecord& hit) { return hit.score < threshold; });
+  }
   for (ScoredRecord& hit : hits) hit.score *= node->score_factor;
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
   if (nearest != nullptr && nearest->mmr.has_value()) {
@@ -470,7 +501,7 @@ Status QueryExecutor::CompleteNode(QueryNode* node, std::vector<ScoredRecord> hi
 }
 
 Task<bool> QueryExecutor::FetchRecords() {
-  if (!select_.includes_payload_or_vectors()) co_return true;
+  if (!select_.includes_payload_or_vectors() || reads_records_inline_) co_return true;
   size_t next = 0;
   while (true) {
     fetches_.clear();

@@ -9,6 +9,7 @@
 #include "base/task.h"
 #include "gateway/data_gateway.h"
 #include "gateway/query/query_plan.h"
+#include "gateway/query/rerank.h"
 #include "gateway/query/wait_group.h"
 #include "model/limits.h"
 
@@ -24,7 +25,8 @@ namespace vectron::gateway {
 //
 // If the root of a tree is a fusion or a formula, the records (payloads and vectors) of its hits
 // are fetched at the end and checked against the filters again. If a point was deleted or has
-// changed, all stages are rerun, this time reading the records together with the hits.
+// changed, all stages are rerun, this time reading the records together with the hits. A request
+// that reranks reads them that way from the start, so that the model is called only once.
 class QueryExecutor {
  public:
   // `gateway` must outlive the executor. `nodes` are the plan for `trees`.
@@ -60,6 +62,11 @@ class QueryExecutor {
     std::vector<QueryNode*> nodes;
     MergedAggregationResult result;
   };
+  struct RerankCall {
+    QueryNode* node = nullptr;
+    RerankCandidates candidates;
+    std::vector<float> scores = {};
+  };
   struct FetchCall {
     QueryNode* root = nullptr;
     RecordsResult result;
@@ -77,6 +84,8 @@ class QueryExecutor {
   // stage, or completes the node immediately if it needs neither.
   Status ScheduleNode(QueryNode* node);
   Status FuseOrRescore(QueryNode* node);
+  Status AddRerank(QueryNode* node);
+  Status CompleteRerank(RerankCall* call);
   Status AddSearch(QueryNode* node);
   Status AddScroll(QueryNode* node);
   void SendStage(WaitGroup* calls);
@@ -111,12 +120,14 @@ class QueryExecutor {
   PayloadSchema payload_schema_;
   // For each query, the points that it specifies by id. They are excluded from its results.
   std::vector<std::vector<PointId>> referenced_ids_;
-  bool reads_records_inline_ = false;      // Set by ResetForInlineRecords.
+  bool reads_records_inline_ = false;      // See the class comment.
   LogIndex first_read_index_{UINT64_MAX};  // The lowest SearchResult::read_index.
 
   std::vector<IdfCall> idf_calls_;
   std::vector<SearchCall> searches_;
   std::vector<ScrollCall> scrolls_;
+  std::vector<RerankCall> reranks_;
+  size_t reranked_count_ = 0;  // Texts, in all stages.
   std::vector<FetchCall> fetches_;
   SearchResult result_;
 

@@ -8,6 +8,7 @@
 
 #include "base/budget.h"
 #include "gateway/query/formula.h"
+#include "gateway/query/rerank.h"
 #include "gateway/query/vector_math.h"
 
 namespace vectron::gateway {
@@ -78,6 +79,7 @@ Status CheckMmr(const QueryTree& tree) {
 }
 
 Status CheckQueryNode(const QueryTree& tree) {
+  if (Is<RerankQuery>(tree)) VECTRON_RETURN_IF_ERROR(CheckRerank(tree));
   VECTRON_RETURN_IF_ERROR(CheckOptionsAreCompatible(tree));
   VECTRON_RETURN_IF_ERROR(CheckFusion(tree));
   VECTRON_RETURN_IF_ERROR(CheckMmr(tree));
@@ -278,7 +280,7 @@ Status AnnotateWithQueryPath(const Status& status, const QueryNode& node, size_t
 }
 
 bool IsFusionOrFormula(const QueryTree& tree) {
-  return Is<FusionQuery>(tree) || Is<FormulaQuery>(tree);
+  return Is<FusionQuery>(tree) || Is<FormulaQuery>(tree) || Is<RerankQuery>(tree);
 }
 
 bool IsPlainSearch(const QueryTree& tree) {

@@ -27,7 +27,7 @@ struct QueryNode {
   // The search to send to the shards. Set only for queries that compare vectors.
   std::optional<SearchQuery> search;
   float score_factor = 1;      // Multiplies the scores that the shards return.
-  Select formula_fields = {};  // The payload fields that a formula query reads.
+  Select formula_fields = {};  // The payload fields that a formula or a reranker reads.
 
   bool is_done = false;
   std::vector<ScoredRecord> hits;
@@ -54,7 +54,7 @@ std::string QueryPathOf(const QueryNode& node, size_t query_count);
 Status AnnotateWithQueryPath(const Status& status, const QueryNode& node, size_t query_count);
 
 // Returns true if the query does no search of its own: it merges the rankings of its prefetches
-// (fusion), or rescores their hits with a formula.
+// (fusion), or rescores their hits from their payloads, with a formula or a reranking model.
 bool IsFusionOrFormula(const QueryTree& tree);
 // Returns true if the query is a nearest neighbor search without prefetches or reranking, and the
 // request contains the dense query vector itself rather than a point id.

@@ -137,6 +137,13 @@ struct FormulaQuery {
   std::map<std::string, std::string> defaults = {};
 };
 
+// Orders the hits of the prefetches by how well a model finds that their text answers `text`.
+struct RerankQuery {
+  std::string text;
+  std::string model;
+  std::vector<PayloadPath> fields;  // The strings at these paths are the text of a hit.
+};
+
 struct SampleQuery {};  // Selects random points.
 
 // Where to read the vectors of points that a query references by id.
@@ -151,7 +158,7 @@ struct LookupLocation {
 struct QueryTree {
   std::vector<QueryTree> prefetches;
   std::variant<std::monostate, NearestQuery, RecommendQuery, DiscoverQuery, ContextQuery,
-               FeedbackQuery, OrderBy, FusionQuery, FormulaQuery, SampleQuery>
+               FeedbackQuery, OrderBy, FusionQuery, FormulaQuery, RerankQuery, SampleQuery>
       query;
   std::string vector_name;  // "" is the default vector field.
   FilterRef filter;         // Also applies to the prefetches.

@@ -89,6 +89,14 @@ Status ReadFusionParams(JsonReader* json, std::string_view kind, gateway::Fusion
   });
 }
 
+Status ReadRerank(JsonReader* json, gateway::RerankQuery* query) {
+  return json->ReadObject([&](std::string_view key) -> Status {
+    if (key == "text") return json->ReadString(&query->text);
+    if (key == "model") return json->ReadString(&query->model);
+    return key == "fields" ? ReadPayloadPaths(json, &query->fields) : json->UnknownField(key);
+  });
+}
+
 Status ReadSample(JsonReader* json) {
   std::string name;
   VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
@@ -167,6 +175,7 @@ class QueryObjectParser {
       return ReadFusionParams(json_, key, &query.emplace<gateway::FusionQuery>());
     if (key == "formula")
       return ReadFormula(json_, &query.emplace<gateway::FormulaQuery>().formula);
+    if (key == "rerank") return ReadRerank(json_, &query.emplace<gateway::RerankQuery>());
     if (key == "sample") {
       query.emplace<gateway::SampleQuery>();
       return ReadSample(json_);
