@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from vectron.client import Client
     from vectron.data import index_folder
 
-__all__ = ["DEFAULT_MODEL", "Client", "EmbeddedError", "index_folder", "open"]
+__all__ = ["DEFAULT_MODEL", "DEFAULT_RERANKER", "Client", "EmbeddedError", "index_folder", "open"]
 
 # protoc generates the gRPC client as `vectron.v1`, in a directory of the user's choice. This
 # package must not hide it.
@@ -21,6 +21,8 @@ __path__ = pkgutil.extend_path(__path__, __name__)
 
 # A small English model that the `embed` extra can run.
 DEFAULT_MODEL = "Xenova/all-MiniLM-L6-v2"
+# A small English reranking model that the `embed` extra can run.
+DEFAULT_RERANKER = "cross-encoder/ms-marco-MiniLM-L6-v2"
 
 # These load on first use, so that the `vectron` command does not wait for qdrant_client's import.
 _LAZY_MODULES = {"Client": "vectron.client", "index_folder": "vectron.data"}

@@ -1,4 +1,4 @@
-"""Serves FastEmbed's text models over OpenAI's embeddings protocol (POST /v1/embeddings).
+"""Serves local models: OpenAI's POST /v1/embeddings, and Cohere's POST /v1/rerank.
 
 `vectron serve-embeddings` calls main(). Embedded mode runs this module on a socket that it has
 already bound. A model is downloaded and loaded when a request first names it.
@@ -12,6 +12,7 @@ import hmac
 import http.server
 import ipaddress
 import json
+import math
 import os
 import pathlib
 import re
@@ -20,7 +21,7 @@ import sys
 import threading
 import traceback
 
-from vectron import DEFAULT_MODEL
+from vectron import DEFAULT_MODEL, DEFAULT_RERANKER
 
 _BODY_BYTES_MAX = 16 << 20
 _INPUT_COUNT_MAX = 2048
@@ -47,7 +48,7 @@ _PREFIXES = {
 
 _MISSING_EXTRA = (
     "local models need the `embed` extra of the vectron package: run "
-    '`pip install ".[embed]"` in the repository, or `pip install fastembed`'
+    '`pip install ".[embed]"` in the repository, or `pip install fastembed safetensors`'
 )
 
 
@@ -85,74 +86,100 @@ def _text_embedding_class():
     return TextEmbedding
 
 
+def _find_embedder(name):
+    """Returns a function that loads the model into a `cache_dir`."""
+    text_embedding = _text_embedding_class()
+    _require_listed(name, text_embedding, DEFAULT_MODEL)
+    return functools.partial(text_embedding, name)
+
+
+def _find_reranker(name):
+    from fastembed.rerank.cross_encoder import TextCrossEncoder
+
+    from vectron.cross_encoder import CrossEncoder
+
+    if name.lower() == DEFAULT_RERANKER.lower():
+        return functools.partial(CrossEncoder, DEFAULT_RERANKER)
+    _require_listed(name, TextCrossEncoder, DEFAULT_RERANKER)
+    return functools.partial(TextCrossEncoder, name)
+
+
+def _require_listed(name, model_class, default):
+    if all(name.lower() != each["model"].lower() for each in model_class.list_supported_models()):
+        raise RequestError(
+            404,
+            f"'{name}' is not a local model: use {default}, or one from FastEmbed's "
+            f"{model_class.__name__}.list_supported_models()",
+        )
+
+
 class Models:
     """The loaded models. Thread-safe. Loading one model does not delay the others."""
 
     def __init__(self):
-        self._loaded = {}  # by lower-case name, in the order of loading
-        self._load_locks = collections.defaultdict(threading.Lock)  # by lower-case name
+        self._loaded = {}  # by kind and lower-case name, in the order of loading
+        self._load_locks = collections.defaultdict(threading.Lock)  # likewise
         self._lock = threading.Lock()
 
     def embed(self, name, texts, input_type):
         """Returns one float32 array for each text. The model truncates a text that is too long."""
-        model = self._loaded.get(name.lower()) or self._load(name)
+        model = self._load(_find_embedder, name)
         embed = {"query": model.query_embed, "passage": model.passage_embed}.get(
             input_type, model.embed
         )
         texts = [prefix(name, input_type) + text for text in texts]
         return [vector.astype("<f4") for vector in embed(texts, batch_size=_BATCH_SIZE)]
 
-    def _load(self, name):
+    def rerank(self, name, query, texts):
+        """Returns a score from 0 to 1 for each text, which is truncated if it is too long."""
+        logits = self._load(_find_reranker, name).rerank(query, texts)
+        return [(1 + math.tanh(logit / 2)) / 2 for logit in logits]  # the logistic function
+
+    def _load(self, find, name):
+        key = find, name.lower()
+        if model := self._loaded.get(key):
+            return model
         with self._lock:
             try:
-                text_embedding = _text_embedding_class()
+                load = find(name)
             except ImportError as error:
                 raise RequestError(400, f"{_MISSING_EXTRA} ({error})") from error
-            names = [model["model"] for model in text_embedding.list_supported_models()]
-            if name.lower() not in map(str.lower, names):
-                raise RequestError(
-                    404,
-                    f"'{name}' is not a local model: use {DEFAULT_MODEL}, or one from "
-                    "fastembed.TextEmbedding.list_supported_models()",
-                )
-            load_lock = self._load_locks[name.lower()]
+            load_lock = self._load_locks[key]
         with load_lock:
-            if model := self._loaded.get(name.lower()):
+            if model := self._loaded.get(key):
                 return model
             try:
-                model = text_embedding(name, cache_dir=_cache_dir())
+                model = load(cache_dir=_cache_dir())
             except Exception as error:
                 message = f"cannot download or load {name} into {_cache_dir()}: {error}"
                 raise RequestError(500, message) from error
             with self._lock:
                 if len(self._loaded) == _LOADED_MODEL_COUNT_MAX:
                     del self._loaded[next(iter(self._loaded))]
-                self._loaded[name.lower()] = model
+                self._loaded[key] = model
             return model
 
 
 def _parse_request(body):
-    """Returns the model's name, the texts and the encoding format."""
     try:
         request = json.loads(body)
     except (ValueError, RecursionError) as error:
         raise RequestError(400, f"the body is not JSON: {error}") from error
     if not isinstance(request, dict) or not isinstance(request.get("model"), str):
         raise RequestError(400, "`model` must be a string")
-    texts = request.get("input")
+    return request
+
+
+def _texts(request, key):
+    texts = request.get(key)
     texts = [texts] if isinstance(texts, str) else texts
     if not isinstance(texts, list) or not all(isinstance(text, str) for text in texts):
-        raise RequestError(400, "`input` must be a string or a list of strings, not token ids")
+        raise RequestError(400, f"`{key}` must be a string or a list of strings, not token ids")
     if not 1 <= len(texts) <= _INPUT_COUNT_MAX:
         raise RequestError(
-            400, f"`input` has {len(texts)} texts, but must have 1 to {_INPUT_COUNT_MAX}"
+            400, f"`{key}` has {len(texts)} texts, but must have 1 to {_INPUT_COUNT_MAX}"
         )
-    encoding = request.get("encoding_format") or "float"
-    if encoding not in ("float", "base64"):
-        raise RequestError(400, "`encoding_format` must be float or base64")
-    if request.get("dimensions") is not None:
-        raise RequestError(400, "local models do not support `dimensions`")
-    return request["model"], texts, encoding
+    return texts
 
 
 class _Handler(http.server.BaseHTTPRequestHandler):
@@ -160,7 +187,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
 
     def do_POST(self):
         try:
-            status, response = 200, self._embed()
+            status, response = 200, self._route()
         except RequestError as error:
             status, response = error.status, {"error": {"message": str(error)}}
         except Exception as error:
@@ -173,7 +200,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
-    def _embed(self):
+    def _route(self):
         length = self.headers.get("Content-Length", "")
         if not re.fullmatch(r"[0-9]{1,9}", length) or int(length) > _BODY_BYTES_MAX:
             raise RequestError(413, f"Content-Length must be at most {_BODY_BYTES_MAX}")
@@ -182,12 +209,30 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         if key and not hmac.compare_digest(given, f"Bearer {key}".encode()):
             raise RequestError(401, "the API key is missing or wrong")
         body = self.rfile.read(int(length))
-        if self.path != "/v1/embeddings":
-            raise RequestError(404, "the only route is POST /v1/embeddings")
+        handle = {"/v1/embeddings": self._embed, "/v1/rerank": self._rerank}.get(self.path)
+        if handle is None:
+            raise RequestError(404, "the only routes are POST /v1/embeddings and POST /v1/rerank")
         # A web page cannot send this type to another origin, so it cannot start downloads.
         if self.headers.get_content_type() != "application/json":
             raise RequestError(415, "Content-Type must be application/json")
-        model, texts, encoding = _parse_request(body)
+        return handle(_parse_request(body))
+
+    def _rerank(self, request):
+        query, texts = request.get("query"), _texts(request, "documents")
+        count = request.get("top_n") or len(texts)
+        if not isinstance(query, str) or not isinstance(count, int) or count < 1:
+            raise RequestError(400, "`query` must be a string, and `top_n` a positive integer")
+        scores = self.server.models.rerank(request["model"], query, texts)
+        best = sorted(range(len(texts)), key=lambda index: -scores[index])[:count]
+        return {"results": [{"index": index, "relevance_score": scores[index]} for index in best]}
+
+    def _embed(self, request):
+        model, texts = request["model"], _texts(request, "input")
+        encoding = request.get("encoding_format") or "float"
+        if encoding not in ("float", "base64"):
+            raise RequestError(400, "`encoding_format` must be float or base64")
+        if request.get("dimensions") is not None:
+            raise RequestError(400, "local models do not support `dimensions`")
         vectors = self.server.models.embed(model, texts, self.headers["X-Vectron-Input-Type"])
         data = [
             {
@@ -230,8 +275,9 @@ def _listen(address, api_key):
 def main(argv):
     parser = argparse.ArgumentParser(
         prog="vectron serve-embeddings",
-        description="Serves FastEmbed's text models over OpenAI's embeddings protocol. Use it with "
-        "`vectron serve --embedding-model '*=http://127.0.0.1:6336/v1'`.",
+        description="Serves local models over OpenAI's embeddings protocol and Cohere's reranking "
+        "protocol. Give `vectron serve` '*=http://127.0.0.1:6336/v1' as its --embedding-model or "
+        "--rerank-model.",
     )
     add = parser.add_argument
     add("--listen", metavar="HOST:PORT", default="127.0.0.1:6336", help="default: %(default)s")

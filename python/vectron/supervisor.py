@@ -319,13 +319,14 @@ class Supervisor:
         self._server = Server(self._selector, log, binary, path, self._server_settings())
 
     def _server_settings(self):
-        models = self._settings.get("embedding-model", [])
-        models = list(models) if isinstance(models, list) else [models]
-        names = (m.get("name") if isinstance(m, dict) else str(m).split("=")[0] for m in models)
-        if "*" not in names:
-            local = {"name": "*", "url": self._models.url, "api-key": self._api_key}
-            models.append(local | {"timeout-seconds": MODEL_TIMEOUT_S})
-        own = {"api-key": self._api_key, "embedding-model": models}
+        own = {"api-key": self._api_key}
+        for setting in ("embedding-model", "rerank-model"):
+            models = self._settings.get(setting, [])
+            own[setting] = models = list(models) if isinstance(models, list) else [models]
+            names = (m.get("name") if isinstance(m, dict) else str(m).split("=")[0] for m in models)
+            if "*" not in names:
+                local = {"name": "*", "url": self._models.url, "api-key": self._api_key}
+                models.append(local | {"timeout-seconds": MODEL_TIMEOUT_S})
         return _DEFAULT_SETTINGS | self._settings | own
 
     def run(self):

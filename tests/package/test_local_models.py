@@ -1,4 +1,4 @@
-"""Local embedding models. The first run downloads a real model of about 90 MB."""
+"""Local models. The first run downloads two real ones of about 90 MB each."""
 
 import contextlib
 import http.client
@@ -78,6 +78,19 @@ def test_serve_embeddings_speaks_the_protocol_and_runs_the_model_correctly():
             assert vectors[:3] @ vectors[0] == pytest.approx([1, 0.6660, 0.1046], abs=1e-3)
             for bad in ({}, {"input": []}, {"input": [[1, 2]]}, {"input": "a", "dimensions": 8}):
                 assert post(**bad).status_code == 400
+
+            url = url.replace("embeddings", "rerank")
+            pair = {"model": vectron.DEFAULT_RERANKER, "query": "How many people live in Berlin?"}
+            texts = ["long " * 5000, "Berlin is well known for its museums."]
+            texts += ["Berlin had a population of 3,520,031 registered inhabitants in an area of "]
+            texts[2] += "891.82 square kilometers."
+            results = post(**pair, documents=texts, top_n=2).json()["results"]
+            assert [each["index"] for each in results] == [2, 1]
+            scores = numpy.array([each["relevance_score"] for each in results])
+            # The logits that the model's card gives.
+            assert numpy.log(scores / (1 - scores)) == pytest.approx([8.607, -4.320], abs=0.02)
+            assert post(**pair, documents=[]).status_code == 400
+            assert post(query="a", documents=["b"]).status_code == 404  # an embedding model
         finally:
             process.kill()
 
