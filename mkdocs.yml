@@ -58,6 +58,7 @@ nav:
       - guides/embedded.md
       - guides/writing-data.md
       - guides/folders.md
+      - guides/search.md
       - guides/import-export.md
       - guides/embedding.md
       - guides/filtering.md

@@ -37,28 +37,21 @@ def load_questions():
 
 
 def _measure(arguments, directory):
-    from qdrant_client import models
-
     import vectron
 
     os.environ["VECTRON_BINARY"] = os.fspath(arguments.binary)
     model = arguments.model or vectron.DEFAULT_MODEL
     questions = load_questions()
-    missed = {"dense": [], "bm25": [], "hybrid": []}
+    searches = {mode: {"mode": mode} for mode in ("dense", "keyword", "hybrid")}
+    if arguments.rerank:
+        searches["reranked"] = {"rerank": arguments.rerank}
+    missed = {name: [] for name in searches}
     with vectron.open(directory / "data") as client:
         summary = vectron.index_folder(client, "docs", arguments.docs, model=model)
         for question in questions:
-            searches = {
-                field: {"query": models.Document(text=question.text, model=name), "using": field}
-                for field, name in (("dense", model), ("bm25", "qdrant/bm25"))
-            }
-            searches["hybrid"] = {
-                "prefetch": [models.Prefetch(**search) for search in searches.values()],
-                "query": models.FusionQuery(fusion="rrf"),
-            }
-            for name, search in searches.items():
-                hits = client.query_points("docs", limit=_HIT_COUNT, **search).points
-                if not any(question.is_answered_by(hit.payload["text"]) for hit in hits):
+            for name, options in searches.items():
+                hits = vectron.search(client, "docs", question.text, limit=_HIT_COUNT, **options)
+                if not any(question.is_answered_by(hit.text) for hit in hits):
                     missed[name].append(question.text)
     return {"chunks": summary.written, "questions": len(questions), "missed": missed}
 
@@ -75,6 +68,7 @@ def main():
     parser = reporting.make_parser("docs_questions", __doc__)
     parser.add_argument("--docs", type=pathlib.Path, default=ROOT / "docs", help="the folder")
     parser.add_argument("--model", help="a local embedding model (default: the package's)")
+    parser.add_argument("--rerank", metavar="MODEL", help="also rerank, with this local model")
     reporting.report(parser.parse_args(), _measure, _table_rows)
 
 

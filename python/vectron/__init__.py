@@ -12,8 +12,18 @@ from vectron.errors import EmbeddedError
 if TYPE_CHECKING:
     from vectron.client import Client
     from vectron.data import index_folder
+    from vectron.data.search import Hit, search
 
-__all__ = ["DEFAULT_MODEL", "DEFAULT_RERANKER", "Client", "EmbeddedError", "index_folder", "open"]
+__all__ = [
+    "DEFAULT_MODEL",
+    "DEFAULT_RERANKER",
+    "Client",
+    "EmbeddedError",
+    "Hit",
+    "index_folder",
+    "open",
+    "search",
+]
 
 # protoc generates the gRPC client as `vectron.v1`, in a directory of the user's choice. This
 # package must not hide it.
@@ -25,7 +35,12 @@ DEFAULT_MODEL = "Xenova/all-MiniLM-L6-v2"
 DEFAULT_RERANKER = "cross-encoder/ms-marco-MiniLM-L6-v2"
 
 # These load on first use, so that the `vectron` command does not wait for qdrant_client's import.
-_LAZY_MODULES = {"Client": "vectron.client", "index_folder": "vectron.data"}
+_LAZY_MODULES = {
+    "Client": "vectron.client",
+    "index_folder": "vectron.data",
+    "Hit": "vectron.data.search",
+    "search": "vectron.data.search",
+}
 
 
 def __getattr__(name):

@@ -13,9 +13,11 @@ from vectron.errors import EmbeddedError
 # Each module has a function main(argv) that returns the exit code. argv[0] is the command's name.
 _COMMANDS = {
     "import": ("vectron.data.cli", "Load files or a folder of documents into a collection"),
+    "search": ("vectron.data.cli", "Search a collection by text"),
+    "mcp": ("vectron.data.cli", "Offer search over the Model Context Protocol"),
     "export": ("vectron.data.cli", "Write a collection to a directory"),
     "migrate": ("vectron.data.cli", "Copy collections from Qdrant"),
-    "serve-embeddings": ("vectron.embedding_server", "Serve local embedding models"),
+    "serve-embeddings": ("vectron.embedding_server", "Serve local embedding and reranking models"),
 }
 
 

@@ -4,7 +4,8 @@ A `Source` (files, an export directory or a Qdrant collection) yields batches of
 writes them to a collection, and `verify_points` then compares the collection with the source. For
 files, each `Table` describes its columns, and one `Mapping` says what they become.
 `Exporter` writes a collection to an export directory. `FolderIndexer` compares the chunks of a folder
-(the package `documents`) with those in a `ChunkStore`.
+(the package `documents`) with those in a `ChunkStore`. A `Searcher` finds them again, for
+`vectron.search`, `vectron search` and `vectron mcp`.
 """
 
 __all__ = ["TransferError", "index_folder"]

@@ -1,15 +1,17 @@
-"""The command line of `vectron import`, `vectron export` and `vectron migrate`.
+"""The command line of `vectron import`, `export`, `migrate`, `search` and `mcp`.
 
 This module imports only the standard library, so that help and usage errors appear at once.
 """
 
 import argparse
+import json
 import os
 import pathlib
 import sys
 import urllib.parse
 
 _TEXT_TYPES = ("string", "integer", "number", "boolean", "json", "string[]", "number[]")
+_EXTRAS = {"pyarrow": "Parquet needs it", "mcp": "It is the extra `mcp`"}
 
 
 def _integer_in_range(low, high):
@@ -35,6 +37,16 @@ def _column_type(text):
     return column, type_name
 
 
+def _json_object(text):
+    try:
+        value = json.loads(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(f"expected JSON: {error}") from None
+    if not isinstance(value, dict):
+        raise argparse.ArgumentTypeError("expected a JSON object")
+    return value
+
+
 def _add_credentials(group, prefix, variable):
     keys = group.add_mutually_exclusive_group()
     keys.add_argument(
@@ -51,7 +63,8 @@ def _add_credentials(group, prefix, variable):
     )
 
 
-def _add_command(commands, name, description):
+def _add_command(commands, name, description, retry_s):
+    """Returns the parser, and its group of options for the server."""
     parser = commands.add_parser(name, help=description, description=description)
     server = parser.add_argument_group("Vectron server")
     target = server.add_mutually_exclusive_group()
@@ -67,19 +80,46 @@ def _add_command(commands, name, description):
         default=os.environ.get("VECTRON_URL", "http://localhost:6333"),
         help="REST address (default: $VECTRON_URL or http://localhost:6333)",
     )
-    server.add_argument(
-        "--grpc",
-        metavar="HOST:PORT",
-        default=os.environ.get("VECTRON_GRPC"),
-        help="gRPC address (default: $VECTRON_GRPC, or port 6334 if --url has port 6333)",
-    )
     _add_credentials(server, "", "VECTRON_API_KEY")
     server.add_argument(
         "--retry-seconds",
         metavar="N",
         type=_integer_in_range(0, 86_400),
-        default=300,
-        help="how long to retry a request after transient errors (default: 300)",
+        default=retry_s,
+        help="how long to retry a request after transient errors (default: %(default)s)",
+    )
+    return parser, server
+
+
+def _add_search_command(commands, name, description):
+    parser, _ = _add_command(commands, name, description, retry_s=5)
+    parser.set_defaults(grpc=None)
+    add = parser.add_argument
+    add("--tenant", metavar="NAME", help="search only this tenant")
+    add("--filter", metavar="JSON", type=_json_object, help="search only the points that match")
+    add(
+        "--mode",
+        choices=("hybrid", "dense", "keyword"),
+        default="hybrid",
+        help="search by meaning (dense), by keyword, or both (default)",
+    )
+    add("--rerank", metavar="MODEL", help="reorder the best hits with this reranking model")
+    add(
+        "--rerank-count",
+        metavar="N",
+        type=_integer_in_range(1, 10_000),
+        help="number of hits to rerank (default: 20, or the limit if that is larger)",
+    )
+    return parser
+
+
+def _add_transfer_command(commands, name, description):
+    parser, server = _add_command(commands, name, description, retry_s=300)
+    server.add_argument(
+        "--grpc",
+        metavar="HOST:PORT",
+        default=os.environ.get("VECTRON_GRPC"),
+        help="gRPC address (default: $VECTRON_GRPC, or port 6334 if --url has port 6333)",
     )
     parser.add_argument(
         "--batch-size",
@@ -200,7 +240,7 @@ def _parser():
     )
     commands = parser.add_subparsers(dest="command", required=True, metavar="COMMAND")
 
-    command = _add_command(commands, "import", "Load files into a collection")
+    command = _add_transfer_command(commands, "import", "Load files into a collection")
     command.add_argument("collection")
     command.add_argument(
         "paths",
@@ -237,7 +277,7 @@ def _parser():
     _add_row_options(command.add_argument_group("rows"))
     _add_document_options(command.add_argument_group("documents"))
 
-    command = _add_command(commands, "export", "Write a collection to a directory")
+    command = _add_transfer_command(commands, "export", "Write a collection to a directory")
     command.add_argument("collection")
     command.add_argument("directory", type=pathlib.Path)
     command.add_argument("--format", choices=("parquet", "jsonl", "npy"), default="parquet")
@@ -249,12 +289,29 @@ def _parser():
         help="approximate size of the points in one file, before compression (default: 128 MiB)",
     )
 
-    command = _add_command(commands, "migrate", "Copy collections from Qdrant")
+    command = _add_transfer_command(commands, "migrate", "Copy collections from Qdrant")
     command.add_argument("source_url", metavar="QDRANT_URL", type=_url)
     command.add_argument("collections", metavar="COLLECTION", nargs="*", help="default: all")
     command.add_argument("--rename", metavar="NAME", help="new name, for a single collection")
     _add_load_options(command)
     _add_credentials(command.add_argument_group("Qdrant server"), "source-", "QDRANT_API_KEY")
+
+    command = _add_search_command(commands, "search", "Search a collection by text")
+    command.add_argument("collection")
+    command.add_argument("words", metavar="QUESTION", nargs="+", help="a question or keywords")
+    command.add_argument(
+        "--limit",
+        metavar="N",
+        type=_integer_in_range(1, 10_000),
+        default=5,
+        help="number of hits (default: %(default)s)",
+    )
+    command.add_argument("--json", action="store_true", help="print each hit as a line of JSON")
+
+    command = _add_search_command(
+        commands, "mcp", "Offer search over the Model Context Protocol, on stdin and stdout"
+    )
+    command.add_argument("collections", metavar="COLLECTION", nargs="*", help="default: all")
     return parser
 
 
@@ -266,12 +323,13 @@ def main(argv=None):
 
         message = commands.run(args)
     except ModuleNotFoundError as error:
-        hint = " Parquet needs it: pip install pyarrow" if error.name == "pyarrow" else ""
+        package = error.name.partition(".")[0]
+        hint = f" {_EXTRAS[package]}: pip install {package}" if package in _EXTRAS else ""
         message = f"the Python module {error.name} is not installed.{hint}"
     except KeyboardInterrupt:
-        print(
-            f"vectron {args.command}: interrupted. Repeat the command to resume.", file=sys.stderr
-        )
+        if args.command not in ("search", "mcp"):
+            message = "interrupted. Repeat the command to resume."
+            print(f"vectron {args.command}: {message}", file=sys.stderr)
         return 130
     if message:
         print(f"vectron {args.command}: {message}", file=sys.stderr)

@@ -11,7 +11,7 @@ import urllib.parse
 
 import msgspec
 
-from vectron.data import export, files, folder, qdrant, text
+from vectron.data import export, files, folder, qdrant, search_output, text
 from vectron.data.client import GrpcClient
 from vectron.data.collection import METRICS, Collection, without_nulls
 from vectron.data.documents import Cause, listing
@@ -19,6 +19,7 @@ from vectron.data.errors import RequestFailed, TransferError, print_status
 from vectron.data.loader import Loader, LoadOptions
 from vectron.data.mapping import MappingOptions
 from vectron.data.rest import Endpoint, RestClient, Retrier
+from vectron.data.search import Searcher
 from vectron.data.source import SourceWithTenants
 
 _BATCH_SIZE = 1000
@@ -97,7 +98,7 @@ class _Target(contextlib.ExitStack):
             return endpoint, args.grpc
         from vectron import embedded
 
-        if args.command == "export" and not args.data_dir.is_dir():
+        if args.command not in ("import", "migrate") and not args.data_dir.is_dir():
             raise TransferError(f"{args.data_dir} is not a directory")
         try:
             server = self.enter_context(embedded.connect(args.data_dir, api_key=endpoint.api_key))
@@ -336,11 +337,39 @@ def _migrate(args, target):
     )
 
 
+def _search_options(args):
+    names = ("filter", "tenant", "mode", "rerank", "rerank_count")
+    return {name: getattr(args, name) for name in names}
+
+
+def _search(args, target):
+    searcher = Searcher(target.rest, args.collection)
+    hits = searcher.search(" ".join(args.words), limit=args.limit, **_search_options(args))
+    (search_output.print_json_lines if args.json else search_output.print_hits)(hits)
+    if not hits:
+        print_status("no results")
+
+
+def _mcp(args, target):
+    from vectron.data import mcp_server
+
+    mcp_server.serve(target.rest, args.collections, _search_options(args))
+
+
+_COMMANDS = {
+    "import": _import,
+    "export": _export,
+    "migrate": _migrate,
+    "search": _search,
+    "mcp": _mcp,
+}
+
+
 def run(args):
     """Executes a parsed command. Returns the error message, or None on success."""
     try:
         with _Target(args) as target:
-            {"import": _import, "export": _export, "migrate": _migrate}[args.command](args, target)
+            _COMMANDS[args.command](args, target)
     except (TransferError, OSError, sqlite3.Error, msgspec.MsgspecError) as error:
         return str(error)
     return None

@@ -4,11 +4,19 @@ from vectron.data.errors import TransferError
 
 DENSE = "dense"
 BM25 = "bm25"
+BM25_MODEL = "qdrant/bm25"
+CHUNK_FIELDS = ("section", "text")  # the payload fields with the words of a document's chunk
+
+
+def scored_fields(info):
+    """Returns the fields whose text index has scoring, from a collection's REST description."""
+    indexes = info.get("payload_schema") or {}
+    return sorted(name for name in indexes if (indexes[name].get("params") or {}).get("scoring"))
 
 
 def models(model):
     """Returns the model of each vector field. `model` embeds the text, and may be None."""
-    return ({DENSE: model} if model else {}) | {BM25: "qdrant/bm25"}
+    return ({DENSE: model} if model else {}) | {BM25: BM25_MODEL}
 
 
 def describe(model):

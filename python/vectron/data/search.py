@@ -1,0 +1,205 @@
+"""Searches a collection by text, in the best way that the collection supports.
+
+The defaults come from `bench/run relevance` (docs/adr/0093). console/src/collections/textSearch.ts
+builds the same queries.
+"""
+
+import dataclasses
+
+from vectron.data import text
+from vectron.data.errors import TransferError
+from vectron.data.rest import (
+    EMBEDDING_TIMEOUT_S,
+    QdrantClientRest,
+    Retrier,
+    allowed_page_size,
+    collection_path,
+)
+
+MODES = ("hybrid", "dense", "keyword")
+_FUSED_COUNT = 100
+_RERANKED_COUNT = 20
+# A chunk's headings are short, so a word in them already scores higher than one in its text.
+_FIELD_WEIGHTS = {"section": 0.25}
+_HIGHLIGHT_LENGTH = 300
+_PASSAGE_LENGTH_MAX = 1000  # a whole chunk
+
+
+@dataclasses.dataclass(frozen=True)
+class Hit:
+    """A search result.
+
+    Attributes:
+        id: The point's id.
+        score: Higher is better, unless a dense search alone uses a distance.
+        source: Where the text is from: "guide.md:12", "book.pdf, page 3", or else "point 7".
+        section: The headings around it, or None.
+        passage: The part of `text` that best matches the question's words. If there is none, or the
+            collection has no text index, it is the first 1,000 characters.
+        matches: The (begin, end) of those words in `passage`, as in a slice.
+        text: The payload's `text`, or else its longest string.
+        payload: The whole payload.
+    """
+
+    id: int | str
+    score: float
+    source: str
+    section: str | None
+    passage: str
+    matches: list[tuple[int, int]]
+    text: str
+    payload: dict
+
+
+def search(
+    client,
+    collection,
+    question,
+    *,
+    limit=10,
+    filter=None,
+    tenant=None,
+    mode="hybrid",
+    rerank=None,
+    rerank_count=None,
+):
+    """Returns the Hits that best answer `question`, best first.
+
+    It searches by meaning in each vector field that records its model, and by keyword in each text
+    index with scoring, and fuses the results. Without such an index, it takes sparse vector fields
+    with the `idf` modifier for BM25. A collection that has only one kind gets only that search.
+
+    Args:
+        client: A `QdrantClient` that is connected to Vectron, such as `vectron.open` returns.
+        collection: The name of a collection, such as one that `index_folder` has written.
+        question: A question or keywords.
+        limit: The maximum number of hits.
+        filter: A `models.Filter`, or its JSON form as a dict.
+        tenant: The tenant to search. The default is all that the client may read.
+        mode: "hybrid", or only "dense" or "keyword" search.
+        rerank: The name of a reranking model, such as `vectron.DEFAULT_RERANKER` in embedded mode.
+            It reads the fields with a text index, or else the payload's `section` and `text`.
+        rerank_count: How many of the best hits it reorders. The default is 20, or `limit` if that
+            is larger.
+
+    Raises:
+        TransferError: An argument is invalid, the collection does not exist or cannot be searched
+            by text, or a request failed.
+    """
+    if hasattr(filter, "model_dump"):
+        filter = filter.model_dump(mode="json", by_alias=True, exclude_none=True)
+    return Searcher(QdrantClientRest(client, Retrier(window_s=5)), collection).search(
+        question,
+        limit=limit,
+        filter=filter,
+        tenant=tenant,
+        mode=mode,
+        rerank=rerank,
+        rerank_count=rerank_count,
+    )
+
+
+def _source(point):
+    payload = point.get("payload") or {}
+    name = payload.get("path") or payload.get("source") or payload.get("url")
+    if not isinstance(name, str):
+        return f"point {point['id']}"
+    if page := payload.get("page"):
+        return f"{name}, page {page}"
+    return f"{name}:{payload['line']}" if payload.get("line") else name
+
+
+def _hit(point):
+    payload = point.get("payload") or {}
+    strings = {key: value for key, value in payload.items() if isinstance(value, str)}
+    field = "text" if "text" in strings else max(strings, key=lambda k: len(strings[k]), default="")
+    content = strings.get(field, "")
+    highlight = next((each for each in point.get("highlights", ()) if each["field"] == field), {})
+    return Hit(
+        id=point["id"],
+        score=point["score"],
+        source=_source(point),
+        section=strings.get("section"),
+        passage=highlight.get("text", content[:_PASSAGE_LENGTH_MAX]),
+        matches=list(map(tuple, highlight.get("matches", ()))),
+        text=content,
+        payload=payload,
+    )
+
+
+class Searcher:
+    """Searches a collection by the fields that it has now. Methods raise TransferError."""
+
+    def __init__(self, rest, collection):
+        info = rest.collection_info(collection)
+        if info is None:
+            raise TransferError(f"the collection {collection} does not exist")
+        self._rest = rest
+        self._name = collection
+        config = info["config"]
+        self._strict_mode = config.get("strict_mode_config") or {}
+        self._dense_fields = list(config.get("embedding_models", ()))
+        self._text_fields = text.scored_fields(info)
+        sparse = config["params"].get("sparse_vectors") or {}
+        self._bm25_fields = [name for name in sparse if sparse[name].get("modifier") == "idf"]
+
+    @property
+    def is_searchable(self):
+        return bool(self._dense_fields or self._text_fields or self._bm25_fields)
+
+    def search(
+        self,
+        question,
+        *,
+        limit,
+        filter=None,
+        tenant=None,
+        mode="hybrid",
+        rerank=None,
+        rerank_count=None,
+    ):
+        """The arguments are those of the function `search`, but `filter` must be a dict."""
+        if not isinstance(question, str) or not question.strip():
+            raise TransferError("the question must be a text that is not empty")
+        if mode not in MODES:
+            raise TransferError(f"the mode is {mode!r}, but must be one of {', '.join(MODES)}")
+        if rerank_count is not None and not rerank:
+            raise TransferError("a number of hits to rerank needs a reranking model")
+        if rerank_count is None:
+            rerank_count = max(limit, allowed_page_size(self._strict_mode, _RERANKED_COUNT))
+        request = self._first_stage(question, mode, rerank_count if rerank else limit)
+        if rerank:
+            fields = self._text_fields or list(text.CHUNK_FIELDS)
+            query = {"rerank": {"text": question, "model": rerank, "fields": fields}}
+            request = {"prefetch": request, "query": query, "limit": limit}
+        request |= {"filter": filter, "shard_key": tenant, "with_payload": True}
+        if self._text_fields and mode != "dense":
+            request["highlight"] = {"length": _HIGHLIGHT_LENGTH}
+        path = f"{collection_path(self._name)}/points/query"
+        result = self._rest.call("POST", path, request, timeout_s=EMBEDDING_TIMEOUT_S)
+        return list(map(_hit, result["points"]))
+
+    def _first_stage(self, question, mode, limit):
+        queries = []
+        if mode != "keyword":
+            queries += ({"query": {"text": question}, "using": name} for name in self._dense_fields)
+        if mode != "dense":
+            queries += self._keyword_queries(question)
+        if not queries:
+            needs = {"dense": "a vector field with a model", "keyword": "a text index with scoring"}
+            missing = needs.get(mode) or " or ".join(needs.values())
+            raise TransferError(f"a search by text in the collection {self._name} needs {missing}")
+        if len(queries) == 1:
+            return queries[0] | {"limit": limit}
+        count = max(limit, allowed_page_size(self._strict_mode, _FUSED_COUNT))
+        prefetch = [query | {"limit": count} for query in queries]
+        return {"prefetch": prefetch, "query": {"fusion": "dbsf"}, "limit": limit}
+
+    def _keyword_queries(self, question):
+        if self._text_fields:
+            fields = {name: _FIELD_WEIGHTS.get(name, 1) for name in self._text_fields}
+            return [{"query": {"text": {"query": question, "fields": fields, "typos": True}}}]
+        # This tokenizer also splits Chinese, Japanese and Thai, and is otherwise like the default.
+        options = {"tokenizer": "multilingual"}
+        query = {"text": question, "model": text.BM25_MODEL, "options": options}
+        return [{"query": query, "using": name} for name in self._bm25_fields]

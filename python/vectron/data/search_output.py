@@ -1,0 +1,37 @@
+"""Prints search hits for `vectron search`."""
+
+import dataclasses
+import json
+import os
+import re
+import sys
+import textwrap
+
+# Stored text is untrusted, and must not send commands to the terminal.
+_CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f]")
+
+
+def _plain(text):
+    return _CONTROL.sub(" ", text)
+
+
+def _with_bold_matches(hit):
+    passage, parts, position = _plain(hit.passage), [], 0
+    for begin, end in hit.matches:
+        begin = max(begin, position)
+        parts += passage[position:begin], f"\x1b[1m{passage[begin:end]}\x1b[0m"
+        position = max(end, position)
+    return "".join(parts) + passage[position:]
+
+
+def print_hits(hits):
+    is_styled = sys.stdout.isatty() and not os.environ.get("NO_COLOR")
+    for hit in hits:
+        passage = _with_bold_matches(hit) if is_styled else _plain(hit.passage)
+        print(_plain(f"{hit.source} ({hit.section})" if hit.section else hit.source))
+        print(textwrap.indent(passage.strip(), "    "), end="\n\n")
+
+
+def print_json_lines(hits):
+    for hit in hits:
+        print(json.dumps(dataclasses.asdict(hit)))

@@ -1,0 +1,158 @@
+"""`vectron.search`, `vectron search` and `vectron mcp`."""
+
+import asyncio
+import contextlib
+import json
+import sys
+
+import mcp
+import pytest
+from data_support import rest
+from document_files import pdf, write_files
+from fake_provider import FakeProvider
+from qdrant_client import QdrantClient, models
+
+import vectron
+from vectron.data import TransferError, cli
+from vectron_tools import ROOT, vectron_process
+
+FILLER = "Nothing of interest happens in this sentence. " * 14
+NOTES = {
+    "sea.md": f"# Tides\n\n{FILLER}The moon causes \x1b[2J them.\n\n# Waves\n\nWind causes these.",
+    "land.txt": "Volcanoes erupt.",
+    "book.pdf": pdf([["Glaciers melt."]]),
+}
+
+
+@pytest.fixture(scope="module")
+def shared_server(binary, tmp_path_factory):
+    directory = tmp_path_factory.mktemp("search")
+    with contextlib.closing(FakeProvider()) as provider:
+        flags = [f"--{kind}-model=fake={provider.url}" for kind in ("embedding", "rerank")]
+        server = vectron_process.Server(binary, directory / "data", directory / "log", flags)
+        with contextlib.closing(server):
+            yield server.start()
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory):
+    return write_files(tmp_path_factory.mktemp("notes"), NOTES)
+
+
+@pytest.fixture(scope="module")
+def client(shared_server, folder):
+    """Has the folder in `notes`, and with the settings that 1.0 chose in `old`."""
+    settings = {
+        "vectors": {"dense": {"model": "fake"}},
+        "sparse_vectors": {"bm25": {"modifier": "idf"}},
+    }
+    rest(shared_server, "PUT", "/collections/old", settings)
+    rest(shared_server, "PUT", "/collections/plain", {"vectors": {"size": 1, "distance": "Dot"}})
+    client = QdrantClient(shared_server.http_url, check_compatibility=False)
+    with contextlib.closing(client):
+        for name in ("notes", "old"):
+            vectron.index_folder(client, name, folder, model="fake")
+        yield client
+
+
+def sources(*args, **options):
+    return [hit.source for hit in vectron.search(*args, **options)]
+
+
+@pytest.mark.parametrize("name", ["notes", "old"])
+def test_the_default_search_fuses_meaning_and_keywords(client, name):
+    assert sources(client, name, "glacier", mode="keyword") == ["book.pdf, page 1"]
+    dense = vectron.search(client, name, "glacier", mode="dense")
+    hybrid = vectron.search(client, name, "glacier")
+    assert len(dense) == len(hybrid) == 4 and hybrid[0].source == "book.pdf, page 1"
+    assert [hit.id for hit in hybrid[1:]] == [hit.id for hit in dense if hit.id != hybrid[0].id]
+    [hit] = vectron.search(client, name, "wind", limit=1)
+    assert (hit.source, hit.section) == ("sea.md:5", "Waves") and "Wind causes" in hit.passage
+
+
+@pytest.mark.parametrize("name", ["notes", "old"])
+def test_filters_and_rerankers_apply(client, name):
+    condition = models.FieldCondition(key="path", match=models.MatchValue(value="sea.md"))
+    others = models.Filter(must_not=condition)
+    assert set(sources(client, name, "wind", filter=others)) == {"land.txt:1", "book.pdf, page 1"}
+    question = "volcano moon them."  # The reranker counts whole words.
+    [hit] = vectron.search(client, name, question, limit=1, rerank="fake")
+    assert (hit.source, hit.score) == ("sea.md:1", 2)
+    assert len(sources(client, name, question, rerank="fake", rerank_count=2)) == 2
+
+
+def test_tenants_and_strict_mode(client, shared_server, folder):
+    vectron.index_folder(client, "shared", folder / "land.txt", model="fake", tenant="a")
+    vectron.index_folder(client, "shared", folder / "book.pdf", tenant="b")
+    strict = {"strict_mode_config": {"enabled": True, "max_query_limit": 10}}
+    rest(shared_server, "PATCH", "/collections/shared", strict)
+    assert sources(client, "shared", "glacier", tenant="a", rerank="fake") == ["land.txt:1"]
+    client.delete_collection("shared")
+
+
+@pytest.mark.parametrize(
+    ("name", "question", "options", "error"),
+    [
+        ("missing", "a", {}, "does not exist"),
+        ("plain", "a", {}, "needs a vector field with a model or a text index"),
+        ("notes", " ", {}, "not empty"),
+        ("notes", "a", {"mode": "fuzzy"}, "must be one of hybrid"),
+        ("notes", "a", {"rerank_count": 5}, "needs a reranking model"),
+        ("notes", "a", {"rerank": "other"}, "unknown reranking model"),
+    ],
+)
+def test_errors_say_what_is_wrong(client, name, question, options, error):
+    with pytest.raises(TransferError, match=error):
+        vectron.search(client, name, question, **options)
+
+
+def test_the_command_prints_sources_and_passages(client, shared_server, capsys):
+    command = ["search", "--url", shared_server.http_url, "notes", "the", "moon", "--limit=1"]
+    assert cli.main(command) == 0
+    output = capsys.readouterr().out
+    assert output.startswith("sea.md:1 (Tides)\n") and "moon" in output and "\x1b" not in output
+    assert cli.main([*command, "--json"]) == 0
+    assert json.loads(capsys.readouterr().out)["payload"]["path"] == "sea.md"
+
+
+def call_tools(server, arguments, *calls):
+    """Runs `vectron mcp`, and returns the result of each (tool, arguments)."""
+
+    async def run():
+        command = mcp.StdioServerParameters(
+            command=sys.executable,
+            args=["-m", "vectron", "mcp", "--url", server.http_url, *arguments],
+            env={"PYTHONPATH": str(ROOT / "python")},
+        )
+        async with mcp.Client(command) as session:
+            return [await session.call_tool(*call) for call in calls]
+
+    return asyncio.run(run())
+
+
+def test_mcp_offers_the_collections_that_can_be_searched(client, shared_server):
+    names, found, unnamed, missing = call_tools(
+        shared_server,
+        [],
+        ("list_collections", {}),
+        ("search", {"query": "volcano", "collection": "old", "limit": 2}),
+        ("search", {"query": "volcano"}),
+        ("search", {"query": "volcano", "collection": "missing"}),
+    )
+    assert names.structured_content["result"] == ["notes", "old"]
+    best, _ = found.structured_content["result"]
+    assert (best["source"], best["text"]) == ("land.txt:1", "Volcanoes erupt.")
+    assert unnamed.is_error and "['notes', 'old']" in unnamed.content[0].text
+    assert missing.is_error and "does not exist" in missing.content[0].text
+
+
+def test_mcp_callers_stay_within_the_named_collection_and_filter(client, shared_server):
+    only_land = json.dumps({"must": {"key": "path", "match": {"value": "land.txt"}}})
+    found, other = call_tools(
+        shared_server,
+        ["notes", "--filter", only_land],
+        ("search", {"query": "moon"}),
+        ("search", {"query": "moon", "collection": "old"}),
+    )
+    assert [hit["source"] for hit in found.structured_content["result"]] == ["land.txt:1"]
+    assert other.is_error
