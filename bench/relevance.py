@@ -85,7 +85,7 @@ def _load_corpus(client, arguments, model):
     rest = QdrantClientRest(client, Retrier(window_s=30))
     store = ChunkStore(rest, "corpus", tenant=None)
     store.open(model)
-    store.create()
+    store.prepare()
     models = embedding_server.Models()
     rows = progress("loading", items=_lines(arguments.directory / "corpus.jsonl"), unit="documents")
     for batch in batched(enumerate(map(json.loads, rows)), _BATCH_SIZE):
@@ -95,8 +95,6 @@ def _load_corpus(client, arguments, model):
             {"id": n, "vector": {"dense": vector}, "payload": {"text": text, "id": str(row["_id"])}}
             for (n, row), text, vector in zip(batch, texts, vectors)
         ]
-        for point, text in zip(points, texts):
-            point["vector"]["bm25"] = {"text": text, "model": "qdrant/bm25"}
         rest.call("PUT", "/collections/corpus/points?wait=true", {"points": points})
     return store.count()
 
@@ -113,9 +111,7 @@ def _searches(client, arguments, model):
     def plain_rrf(question):
         prefetch = [
             models.Prefetch(query=models.Document(text=question, model=model), using="dense"),
-            models.Prefetch(
-                query=models.Document(text=question, model="qdrant/bm25"), using="bm25"
-            ),
+            models.Prefetch(query=models.TextQuery(text=question), using="text"),
         ]
         query = models.FusionQuery(fusion="rrf")
         return client.query_points("corpus", query, prefetch=prefetch, limit=K + 1).points

@@ -81,6 +81,24 @@ def test_filters_and_rerankers_apply(client, name):
     assert len(sources(client, name, question, rerank="fake", rerank_count=2)) == 2
 
 
+def test_the_passage_is_where_the_words_match_despite_typos(client):
+    [hit] = vectron.search(client, "notes", "moon", limit=1)
+    assert [hit.passage[begin:end] for begin, end in hit.matches] == ["moon"]
+    assert hit.passage in hit.text and len(hit.passage) < len(hit.text) / 2
+    assert sources(client, "notes", "glacers", mode="keyword") == ["book.pdf, page 1"]
+
+
+def test_a_chunk_is_found_in_any_language_and_by_its_headings(client, tmp_path):
+    files = {
+        "zh.md": "向量数据库支持全文检索。",
+        "long.md": f"# Geysers\n\n{FILLER}\n\n{FILLER}End.",
+    }
+    vectron.index_folder(client, "words", write_files(tmp_path, files))
+    assert sources(client, "words", "数据库") == ["zh.md:1"]
+    assert sources(client, "words", "geyser") == ["long.md:1", "long.md:5"]
+    client.delete_collection("words")
+
+
 def test_tenants_and_strict_mode(client, shared_server, folder):
     vectron.index_folder(client, "shared", folder / "land.txt", model="fake", tenant="a")
     vectron.index_folder(client, "shared", folder / "book.pdf", tenant="b")

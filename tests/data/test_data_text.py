@@ -13,6 +13,7 @@ from data_support import rest, rest_proxy, write_jsonl
 from document_files import pdf, word, write_files
 from qdrant_client import QdrantClient, models
 
+from vectron import search
 from vectron.data import TransferError, index_folder
 from vectron_tools import vectron_process
 from vectron_tools.polling import wait_until
@@ -96,7 +97,7 @@ def test_folder_is_searchable_and_follows_changes(client, notes, provider):
     summary = index_folder(client, "notes", notes, model="org/topics", chunk_size=40)
     assert (summary.files, summary.written) == (3, 3) and chunks(client, "notes") == ORIGINAL
     assert best(client, "notes", "dense", "volcanoes", "org/topics")["path"] == "land/fire.txt"
-    assert best(client, "notes", "bm25", "wind", "qdrant/bm25")["chunk"] == 1
+    assert search(client, "notes", "wind", mode="keyword")[0].payload["chunk"] == 1
 
     provider.inputs.clear()
     assert index_folder(client, "notes", notes, chunk_size=40).unchanged == 3
@@ -129,6 +130,16 @@ def test_chunks_that_move_within_a_file_are_not_embedded_again(client, notes, pr
     assert lines == {"Ice": 1, "Tides": 5, "Waves": 9}
 
 
+def test_only_an_empty_collection_gets_the_text_indexes(client, notes):
+    for name in ("empty", "used"):
+        client.create_collection(name, {})  # as a run that is interrupted can leave it
+    client.upsert("used", [models.PointStruct(id=1, vector={})])
+    index_folder(client, "empty", notes)
+    assert client.get_collection("empty").payload_schema.keys() == {"section", "text"}
+    with pytest.raises(TransferError, match="no text index"):
+        index_folder(client, "used", notes)
+
+
 def test_files_are_not_stored_under_two_sources(client, notes, tmp_path):
     index_folder(client, "once", notes, chunk_size=40)
     for path, error in [
@@ -151,7 +162,7 @@ def test_only_the_folders_own_points_are_removed(client, notes, tmp_path):
     (other / "sea.md").write_text("Another sea")
     for folder in (notes, other):
         index_folder(client, "shared", folder)
-    copied = best(client, "shared", "bm25", "volcanoes", "qdrant/bm25")
+    copied = search(client, "shared", "volcanoes")[0].payload
     client.upsert("shared", [models.PointStruct(id=1, vector={}, payload=copied)])
     for path in ("sea.md", "empty.md", "land/fire.txt"):
         (notes / path).unlink()
@@ -246,7 +257,7 @@ def test_text_is_embedded_once_wherever_it_is(client, provider, tmp_path):
     assert index_folder(client, "reused", second).written == 1
     assert provider.inputs == []
     points = client.scroll("reused", limit=100, with_vectors=True)[0]
-    assert len(points) == 73 and all(each.vector.keys() == {"dense", "bm25"} for each in points)
+    assert len(points) == 73 and all(each.vector.keys() == {"dense"} for each in points)
 
 
 def test_strict_mode_that_forbids_the_lookup_of_vectors(client, shared_server, notes, capsys):

@@ -54,6 +54,8 @@ class ChunkStore:
         self._scope = {} if tenant is None else {"shard_key": tenant}
         self._limits = {}  # the collection's strict mode, if that is enabled
         self._can_find_digests = True
+        self._has_bm25 = False  # Version 1.0 made collections with this vector, not text indexes.
+        self._unindexed = []  # the payload fields that still need a text index
 
     def open(self, model):
         """Checks that the collection can take the chunks, if it exists, and chooses the model."""
@@ -65,14 +67,19 @@ class ChunkStore:
             limits = config.get("strict_mode_config") or {}
             self._limits = limits if limits.get("enabled") else {}
             self._check_tenant(config["params"].get("sharding_method") == "custom")
+            self._has_bm25 = text.has_bm25(config)
+            self._unindexed = [] if self._has_bm25 else self._missing_indexes(info)
 
-    def create(self):
-        dense = {text.DENSE: {"model": self.model, "distance": "Cosine"}} if self.model else {}
-        settings = {"vectors": dense, "sparse_vectors": {text.BM25: {"modifier": "idf"}}}
-        if self._scope:
-            settings["sharding_method"] = "custom"
-        self._rest.create_collection(self.name, settings)
-        self.open(self.model)
+    def prepare(self):
+        """Creates the collection and its text indexes, as far as they are missing."""
+        if not self.exists:
+            dense = {text.DENSE: {"model": self.model, "distance": "Cosine"}} if self.model else {}
+            sharding = {"sharding_method": "custom"} if self._scope else {}
+            self._rest.create_collection(self.name, {"vectors": dense} | sharding)
+            self.open(self.model)
+        for field in self._unindexed:
+            index = {"field_name": field, "field_schema": {"type": "text", "scoring": True}}
+            self._rest.call("PUT", f"{self._path}/index?wait=true", index)
 
     def digest(self, indexed_text):
         return hashlib.sha256(json.dumps([self.model, indexed_text]).encode()).hexdigest()[:32]
@@ -152,6 +159,18 @@ class ChunkStore:
         path = f"{self._path}/points/{route}".replace("/?", "?")
         return self._rest.call(method, path, body | self._scope, **options)
 
+    def _missing_indexes(self, info):
+        if "text" in text.scored_fields(info):
+            return []  # It is created last.
+        indexes = info.get("payload_schema") or {}
+        # A collection that was made for something else must not be changed.
+        if info["points_count"] or "text" in indexes:
+            raise TransferError(
+                f"the collection {self.name} has no text index with scoring on the field 'text'. "
+                "Add one, or use a new collection."
+            )
+        return [field for field in text.CHUNK_FIELDS if field not in indexes]
+
     def _check_tenant(self, is_multitenant):
         if self._scope and not is_multitenant:
             raise TransferError(
@@ -185,6 +204,8 @@ class ChunkStore:
     def _point(self, chunk, vectors):
         models = text.models(self.model).items()
         vector = {field: {"text": chunk.indexed_text, "model": model} for field, model in models}
+        if not self._has_bm25:
+            del vector[text.BM25]
         if stored := vectors.get(chunk.payload["digest"]):
             vector[text.DENSE] = stored
         payload = {key: value for key, value in chunk.payload.items() if value is not None}

@@ -259,7 +259,7 @@ def _parser():
     command.add_argument(
         "--model",
         metavar="NAME",
-        help="embedding model for documents and --text (default: the collection's, or only BM25)",
+        help="embedding model for documents and --text (default: the collection's, or none)",
     )
     command.add_argument(
         "--dry-run",

@@ -205,6 +205,9 @@ def _import_rows(args, target):
     collection = None if args.dry_run else target.collection(args.collection)
     if collection and args.text is not None:
         if info := target.rest.collection_info(args.collection):
+            if not text.has_bm25(info["config"]):
+                problem = f"has no sparse vector field '{text.BM25}' for text"
+                raise TransferError(f"the collection {args.collection} {problem}")
             source.use_model(text.model_for_collection(args.collection, info["config"], args.model))
     print_status(source.describe())
     if collection and args.append and collection.unique_id():
@@ -246,7 +249,9 @@ def _import_documents(args, target):
     summaries = []
     for path, indexer in zip(args.paths, indexers):
         summaries.append(summary := indexer.run())
-        print_status(f"{path}: {text.describe(indexer.model)}")
+        meaning = f"and by meaning, with {indexer.model}"
+        how = meaning if indexer.model else "only, because no embedding model was named"
+        print_status(f"{path}: searchable by keyword {how}")
         _print_folder_summary(summary, args.dry_run)
     if args.watch:
         with contextlib.suppress(KeyboardInterrupt):

@@ -80,11 +80,11 @@ def index_folder(
     """Makes the documents and source code in `folder` searchable. Call it again after they change.
 
     Reads Markdown, text, HTML and code, and with the `documents` extra PDF and Word files. They are
-    split into chunks at headings or definitions. Each chunk becomes a point with the vectors `dense`
-    and `bm25`, and the payload fields `text`, `path` (relative to the folder), `line` or `page`,
-    `section`, `chunk` (its number in the file), `source` and `digest`. A later call embeds only new
-    text, and removes the chunks that the folder no longer has. It never changes points that came
-    from elsewhere. docs/guides/folders.md has the details.
+    split into chunks at headings or definitions. Each chunk becomes a point with the vector `dense`,
+    and the payload fields `text` and `section`, which have text indexes, `path` (relative to the
+    folder), `line` or `page`, `chunk` (its number in the file), `source` and `digest`. A later call
+    embeds only new text, and removes the chunks that the folder no longer has. It never changes
+    points that came from elsewhere. docs/guides/folders.md has the details.
 
     Args:
         client: A `QdrantClient` that is connected to Vectron, such as `vectron.open` returns.
@@ -92,7 +92,7 @@ def index_folder(
         folder: A directory, or one file. Whatever Git ignores is left out, and so are hidden files,
             symbolic links, and files whose names suggest secrets.
         model: The embedding model, as the server names it. The default is the collection's model.
-            A new collection without a model has only `bm25` vectors.
+            A new collection without a model has only keyword search.
         source: Identifies this folder in the collection. The default is its absolute path, so set
             this if the folder may move. It is required if the folder overlaps one that the
             collection already has, or seems to be a moved or copied one.
@@ -214,8 +214,8 @@ class FolderIndexer:
         options, store = self._options, self._store
         listing = self.listing = self.list_files()
         store.open(self.model or options.model)
-        if listing.files and not store.exists and not options.dry_run:
-            store.create()  # Now, so that an unknown model is reported before the files are read.
+        if listing.files and not options.dry_run:
+            store.prepare()  # Now, so that an unknown model is reported before the files are read.
         stored = store.find("source", self._source)
         with tempfile.TemporaryFile() as spool:
             plan = _Plan(stored, listing.skipped, spool)

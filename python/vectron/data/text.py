@@ -1,4 +1,4 @@
-"""The two vector fields that the server computes from text: an embedding and BM25."""
+"""The fields that make text searchable: an embedding, and a text index or a BM25 vector."""
 
 from vectron.data.errors import TransferError
 
@@ -19,6 +19,10 @@ def models(model):
     return ({DENSE: model} if model else {}) | {BM25: BM25_MODEL}
 
 
+def has_bm25(config):
+    return BM25 in (config["params"].get("sparse_vectors") or {})
+
+
 def describe(model):
     if model:
         return f"vectors '{DENSE}' (embedded by {model}) and '{BM25}'"
@@ -26,7 +30,7 @@ def describe(model):
 
 
 def model_for_collection(name, config, model):
-    """Returns the model with which to write into an existing collection, or None for only BM25.
+    """Returns the model with which to write into an existing collection, or None if it has none.
 
     `config` is the collection's config as REST reports it, and `model` is the user's choice or
     None. Raises TransferError if they do not fit together.
@@ -34,8 +38,6 @@ def model_for_collection(name, config, model):
     params = config["params"]
     recorded = config.get("embedding_models", {}).get(DENSE)
     has_dense = DENSE in (params.get("vectors") or {})
-    if BM25 not in (params.get("sparse_vectors") or {}):
-        raise TransferError(f"the collection {name} has no sparse vector field '{BM25}' for text")
     if model and not has_dense:
         raise TransferError(
             f"the collection {name} has no vector field '{DENSE}' for the model {model}. Add the "
