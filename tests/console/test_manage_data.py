@@ -67,10 +67,11 @@ def test_an_empty_server_offers_sample_data_and_each_kind_of_search(page, call):
     page.reload()
     expect(page.get_by_role("searchbox")).to_have_value(question)
     dense = {"query": {"text": question}, "using": "text"}
-    keyword = {"query": {"text": question, "model": "qdrant/bm25"}, "using": "words"}
+    fields = {"name": 1, "description": 1}
+    keyword = {"query": {"text": {"query": question, "fields": fields, "typos": True}}}
     hybrid = {
         "prefetch": [q | {"limit": 100} for q in (dense, keyword)],
-        "query": {"fusion": "rrf"},
+        "query": {"fusion": "dbsf"},
     }
     expected = {"Hybrid": ids_of(**hybrid), "Dense": ids_of(**dense), "Keyword": ids_of(**keyword)}
     assert all(a != b for a, b in itertools.combinations(expected.values(), 2))
@@ -78,11 +79,31 @@ def test_an_empty_server_offers_sample_data_and_each_kind_of_search(page, call):
         page.get_by_label("Kind of search").select_option(kind)
         expect(first_column(results)).to_have_text(ids)
     expect(results.locator("tbody tr").first).to_contain_text("Ceviche")
+    expect(results.locator("tbody tr").first.locator("mark")).to_have_text(
+        ["fish", "lime", "chili"]
+    )
 
     page.get_by_label("Kind of search").select_option("Hybrid")
     page.get_by_label("Filter").fill("minutes > 100")
     page.keyboard.press("Enter")
     expect(first_column(results)).to_have_count(2)
+
+
+def test_a_sparse_field_is_searched_unless_a_text_index_can_highlight(page, call):
+    call("PUT", "/collections/notes", {"sparse_vectors": {"words": {"modifier": "idf"}}})
+    vector = {"words": {"text": "volcanoes", "model": "qdrant/bm25"}}
+    point = {"id": 1, "vector": vector, "payload": {"text": "🌋🌋 <b>Volcanoes</b> erupt"}}
+    call("PUT", "/collections/notes/points", {"points": [point]})
+    page.goto("/dashboard#/collections/notes")
+    page.get_by_role("searchbox").fill("volcano")
+    page.keyboard.press("Enter")
+    results = panel(page, "Search results")
+    expect(first_column(results)).to_have_text(["1"])
+    index = {"field_name": "text", "field_schema": {"type": "text", "scoring": True}}
+    call("PUT", "/collections/notes/index?wait=true", index)
+    page.reload()
+    expect(results.locator("mark")).to_have_text(["Volcanoes"])
+    expect(results).to_contain_text(point["payload"]["text"])
 
 
 def test_the_search_box_says_what_a_collection_lacks(page, create_collection):

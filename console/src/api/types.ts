@@ -48,6 +48,14 @@ export interface Point {
   score?: number;
   payload?: Record<string, unknown>;
   vector?: unknown;
+  highlights?: Highlight[];
+}
+
+/** A passage of a payload field, with the [begin, end) of each match in code points. */
+export interface Highlight {
+  field: string;
+  text: string;
+  matches: [number, number][];
 }
 
 export interface VectorParams {
@@ -75,7 +83,10 @@ export interface Collection {
     expiry?: { ttl_seconds?: number; field?: string; paused?: boolean };
     tenant_limits?: { max_points?: number; max_bytes?: number };
   };
-  payload_schema: Record<string, { data_type: string; points: number }>;
+  payload_schema: Record<
+    string,
+    { data_type: string; points: number; params?: { scoring?: object } }
+  >;
 }
 
 export interface Tenant {

@@ -44,7 +44,7 @@ function SearchBox({ name, collection, question }: CollectionProps & { question:
         placeholder={
           canSearch
             ? "Ask a question, or type keywords"
-            : "A search by text needs a vector field with a model, or BM25"
+            : "A search by text needs a vector field with a model, or a text index"
         }
       />
     </form>

@@ -4,7 +4,6 @@ import { useLocation } from "wouter";
 
 import { collectionPath, get, searchPath, send } from "../api/client";
 import { ErrorAlert } from "../components/states";
-import { KEYWORD_MODEL } from "./textSearch";
 
 const NAME = "dishes";
 const FIRST_QUESTION = "a spicy soup with noodles";
@@ -41,17 +40,20 @@ async function loadSample() {
   const path = collectionPath(NAME);
   await send("PUT", path, {
     vectors: { taste: { size: 4, distance: "Euclid" }, text: model && { model } },
-    sparse_vectors: { words: { modifier: "idf" } },
   });
   const points = DISHES.map(([name, description, minutes, vegetarian, taste], index) => {
     const text = `${name}: ${description}`;
     return {
       id: index + 1,
-      vector: { taste, words: { text, model: KEYWORD_MODEL }, text: model && { text } },
+      vector: { taste, text: model && { text } },
       payload: { name, description, minutes, vegetarian },
     };
   });
   try {
+    for (const field_name of ["name", "description"]) {
+      const field_schema = { type: "text", scoring: true };
+      await send("PUT", `${path}/index?wait=true`, { field_name, field_schema });
+    }
     await send("PUT", `${path}/points`, { points });
   } catch (error) {
     // So that the offer remains, in place of an empty collection.

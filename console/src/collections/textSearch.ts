@@ -1,8 +1,11 @@
 import type { Collection } from "../api/types";
 import { denseFields, using } from "../api/vectors";
 
-export const KEYWORD_MODEL = "qdrant/bm25";
+// The same defaults as in python/vectron/data/search.py.
+const BM25 = { model: "qdrant/bm25", options: { tokenizer: "multilingual" } };
 const HYBRID_CANDIDATES = 100;
+const SECTION_WEIGHT = 0.25;
+const HIGHLIGHT = { length: 300 };
 
 export interface TextSearch {
   label: string;
@@ -12,14 +15,15 @@ export interface TextSearch {
 
 /**
  * Returns the ways to search a collection by text, the best first. A dense field needs a recorded
- * model, and a sparse field is taken for BM25 if it has the modifier that BM25 needs.
+ * model. Without a text index that has scoring, a sparse field is taken for BM25 if it has the
+ * modifier that BM25 needs.
  */
 export function textSearches(collection: Collection): TextSearch[] {
   const { embedding_models = {}, params } = collection.config;
-  const search = (kind: string, fields: string[], model?: string) =>
+  const search = (kind: string, fields: string[], model?: object) =>
     fields.map((name): TextSearch => ({
       label: fields.length > 1 ? `${kind} (${name})` : kind,
-      query: (text, filter) => ({ query: { text, model }, ...using(name), filter }),
+      query: (text, filter) => ({ query: { text, ...model }, ...using(name), filter }),
     }));
   const embedded = denseFields(collection)
     .map(({ name }) => name)
@@ -27,11 +31,32 @@ export function textSearches(collection: Collection): TextSearch[] {
   const weighted = Object.entries(params.sparse_vectors ?? {})
     .filter(([, { modifier }]) => modifier === "idf")
     .map(([name]) => name);
-  const single = [...search("Dense", embedded), ...search("Keyword", weighted, KEYWORD_MODEL)];
-  if (embedded.length === 0 || weighted.length === 0) return single;
-  const query: TextSearch["query"] = (text, filter) => ({
-    prefetch: single.map((each) => ({ ...each.query(text, filter), limit: HYBRID_CANDIDATES })),
-    query: { fusion: "rrf" },
+  const fields = Object.entries(collection.payload_schema)
+    .filter(([, { params }]) => params?.scoring)
+    .map(([name]) => [name, name === "section" ? SECTION_WEIGHT : 1]);
+  const fullText: TextSearch = {
+    label: "Keyword",
+    query: (query, filter) => ({
+      query: { text: { query, fields: Object.fromEntries(fields), typos: true } },
+      filter,
+    }),
+  };
+  const dense = search("Dense", embedded);
+  const keyword = fields.length > 0 ? [fullText] : search("Keyword", weighted, BM25);
+  const hybrid: TextSearch = {
+    label: "Hybrid",
+    query: (text, filter) => ({
+      prefetch: [...dense, ...keyword].map((each) => ({
+        ...each.query(text, filter),
+        limit: HYBRID_CANDIDATES,
+      })),
+      query: { fusion: "dbsf" },
+    }),
+  };
+  const highlighted = ({ label, query }: TextSearch): TextSearch => ({
+    label,
+    query: (...args) => ({ ...query(...args), ...(fields.length > 0 && { highlight: HIGHLIGHT }) }),
   });
-  return [{ label: "Hybrid", query }, ...single];
+  const fused = dense.length > 0 && keyword.length > 0 ? [hybrid] : [];
+  return [...fused.map(highlighted), ...dense, ...keyword.map(highlighted)];
 }

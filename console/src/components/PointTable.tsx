@@ -1,24 +1,56 @@
 // Payloads are untrusted. They are only ever rendered as React text, never as HTML or links.
 
-import { Anchor, Button, Table, Text } from "@mantine/core";
+import { Anchor, Button, Mark, Table, Text } from "@mantine/core";
 
 import { toJson } from "../api/json";
-import type { Point } from "../api/types";
+import type { Highlight, Point } from "../api/types";
 import { plural, truncate } from "../format";
 import { showPoint } from "./PointDialog";
 
 const FIELD_COLUMNS_MAX = 8;
 
-/** Returns the names of the payload fields, the most common first. */
+/** Returns the names of the payload fields, those with highlights and the most common first. */
 function fieldsOf(points: Point[]) {
   const counts = new Map<string, number>();
   for (const field of points.flatMap(({ payload }) => Object.keys(payload ?? {}))) {
     counts.set(field, (counts.get(field) ?? 0) + 1);
   }
-  return [...counts].sort((a, b) => b[1] - a[1]).map(([field]) => field);
+  const marked = points.flatMap(({ highlights = [] }) => highlights.map(({ field }) => field));
+  const common = [...counts].sort((a, b) => b[1] - a[1]).map(([field]) => field);
+  return [...new Set([...marked, ...common])];
 }
 
-function FieldCell({ point: { payload }, field }: { point: Point; field: string }) {
+function Passage({ text, matches }: Highlight) {
+  const characters = Array.from(text);
+  const parts = [];
+  let position = 0;
+  for (const [begin, end] of matches) {
+    if (end <= position) continue;
+    parts.push(
+      characters.slice(position, begin).join(""),
+      <Mark key={end}>{characters.slice(Math.max(begin, position), end).join("")}</Mark>,
+    );
+    position = end;
+  }
+  return (
+    <Text size="sm" style={{ overflowWrap: "anywhere" }}>
+      <bdi>
+        {parts}
+        {characters.slice(position).join("")}
+      </bdi>
+    </Text>
+  );
+}
+
+function FieldCell({ point: { payload, highlights }, field }: { point: Point; field: string }) {
+  const highlight = highlights?.find((each) => each.field === field);
+  if (highlight) {
+    return (
+      <Table.Td miw={`${Math.min(highlight.text.length + 3, 50)}ch`}>
+        <Passage {...highlight} />
+      </Table.Td>
+    );
+  }
   if (!payload || !Object.hasOwn(payload, field)) return <Table.Td />;
   const value = payload[field];
   const text = truncate(typeof value === "string" ? value : toJson(value), 200);
