@@ -1,14 +1,26 @@
-"""The two vector fields that the server computes from text: an embedding and BM25."""
+"""The fields that make text searchable: an embedding, and a text index or a BM25 vector."""
 
 from vectron.data.errors import TransferError
 
 DENSE = "dense"
 BM25 = "bm25"
+BM25_MODEL = "qdrant/bm25"
+CHUNK_FIELDS = ("section", "text")  # the payload fields with the words of a document's chunk
+
+
+def scored_fields(info):
+    """Returns the fields whose text index has scoring, from a collection's REST description."""
+    indexes = info.get("payload_schema") or {}
+    return sorted(name for name in indexes if (indexes[name].get("params") or {}).get("scoring"))
 
 
 def models(model):
     """Returns the model of each vector field. `model` embeds the text, and may be None."""
-    return ({DENSE: model} if model else {}) | {BM25: "qdrant/bm25"}
+    return ({DENSE: model} if model else {}) | {BM25: BM25_MODEL}
+
+
+def has_bm25(config):
+    return BM25 in (config["params"].get("sparse_vectors") or {})
 
 
 def document(text, model):
@@ -26,7 +38,7 @@ def describe(model):
 
 
 def model_for_collection(name, config, model):
-    """Returns the model with which to write into an existing collection, or None for only BM25.
+    """Returns the model with which to write into an existing collection, or None if it has none.
 
     `config` is the collection's config as REST reports it, and `model` is the user's choice or
     None. Raises TransferError if they do not fit together.
@@ -34,8 +46,6 @@ def model_for_collection(name, config, model):
     params = config["params"]
     recorded = config.get("embedding_models", {}).get(DENSE)
     has_dense = DENSE in (params.get("vectors") or {})
-    if BM25 not in (params.get("sparse_vectors") or {}):
-        raise TransferError(f"the collection {name} has no sparse vector field '{BM25}' for text")
     if model and not has_dense:
         raise TransferError(
             f"the collection {name} has no vector field '{DENSE}' for the model {model}. Add the "

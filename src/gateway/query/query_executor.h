@@ -9,6 +9,7 @@
 #include "base/task.h"
 #include "gateway/data_gateway.h"
 #include "gateway/query/query_plan.h"
+#include "gateway/query/rerank.h"
 #include "gateway/query/wait_group.h"
 #include "model/limits.h"
 
@@ -59,6 +60,11 @@ class QueryExecutor {
     std::vector<QueryNode*> nodes;
     MergedAggregationResult result;
   };
+  struct RerankCall {
+    QueryNode* node = nullptr;
+    RerankCandidates candidates;
+    std::vector<float> scores = {};
+  };
 
   Budget* budget() const { return options_.budget.get(); }
 
@@ -72,6 +78,8 @@ class QueryExecutor {
   // stage, or completes the node immediately if it needs neither.
   Status ScheduleNode(QueryNode* node);
   Status FuseOrRescore(QueryNode* node);
+  Status AddRerank(QueryNode* node);
+  Status CompleteRerank(RerankCall* call);
   Status AddSearch(QueryNode* node);
   Status AddScroll(QueryNode* node);
   void SendStage(WaitGroup* calls);
@@ -106,6 +114,8 @@ class QueryExecutor {
   std::vector<IdfCall> idf_calls_;
   std::vector<SearchCall> searches_;
   std::vector<ScrollCall> scrolls_;
+  std::vector<RerankCall> reranks_;
+  size_t reranked_count_ = 0;  // Texts, in all stages.
   SearchResult result_;
 
   // Charges against the request's memory budget: for the vectors looked up by point id, for the
