@@ -192,14 +192,22 @@ Status Session::CheckRateLimits(Access access, const cluster::CollectionInfo& in
     return OkStatus();
   };
   // A request that its tenant's limit rejects must not use up the limit that all tenants share.
+  Status first_rejection;
+  Tenants rejected;
   for (const std::string& name : tenants) {
     if (is_tenant_administration_ && !tenant().has_value()) break;
     const Status status =
         count(gateway::EffectiveLimits(info, name, &principal_.tenant_limits), name);
     if (status.ok()) continue;
-    ErrorDetails details = DetailsOf(status);
-    details.emplace_back("tenant", name);
-    return MakeError(ReasonOf(status), std::string(status.message()), details);
+    first_rejection.Update(status);
+    rejected.push_back(name);
+    if (access == Access::kRead) break;  // Only a write can continue for the other tenants.
+  }
+  if (!rejected.empty()) {
+    ErrorDetails details = DetailsOf(first_rejection);
+    for (auto& detail : DetailsOf(TenantRejection(first_rejection, rejected)))
+      details.push_back(std::move(detail));
+    return MakeError(Reason::kRateLimited, std::string(first_rejection.message()), details);
   }
   const model::StrictMode& mode = info.attributes.strict_mode;
   return mode.enabled() ? count(mode, "") : OkStatus();

@@ -165,7 +165,7 @@ void WriteOperation::Finish(Core& core, const std::vector<Part<WriteOperation>*>
     }
     if (worst_.ok() || (IsOutcomeUnknown(part->outcome.status()) && !IsOutcomeUnknown(worst_)))
       worst_ = part->outcome.status();
-    TakeBlamelessPoints(part, &rest);
+    TakeBlamelessPoints(part->outcome.status(), &part->input, &rest);
   }
   if (worst_.ok()) return Reply(core);
   for (const Part<WriteOperation>* part : parts) {
@@ -175,13 +175,15 @@ void WriteOperation::Finish(Core& core, const std::vector<Part<WriteOperation>*>
     std::vector<PointId> ids = IdsOf(part->input);
     std::move(ids.begin(), ids.end(), std::back_inserter(list));
   }
-  rest.empty() ? Reply(core) : StartNextRound(core, std::move(rest));
+  if (rest.empty()) return Reply(core);
+  RestoreInput(std::move(rest));
+  StartNextRound(core, std::move(op_));
 }
 
-void WriteOperation::TakeBlamelessPoints(Part<WriteOperation>* part,
+void WriteOperation::TakeBlamelessPoints(const Status& error, WriteOp* write,
                                          std::vector<WriteOp>* rest) const {
   constexpr int kRoundsMax = 64;
-  const Tenants rejected = RejectedTenantsOf(part->outcome.status());
+  const Tenants rejected = RejectedTenantsOf(error);
   if (rejected.empty() || round_ + 1 == kRoundsMax) return;
   const auto is_rejected = [&](const auto& item) {
     return std::find(rejected.begin(), rejected.end(), IdOf(item).tenant()) != rejected.end();
@@ -196,17 +198,18 @@ void WriteOperation::TakeBlamelessPoints(Part<WriteOperation>* part,
           if (!ItemsOf(others).empty()) rest->emplace_back(std::move(others));
         }
       },
-      part->input);
+      *write);
 }
 
-void WriteOperation::StartNextRound(Core& core, std::vector<WriteOp> rest) {
-  RestoreInput(std::move(rest));
-  WriteOperation next(collection, std::move(op_), options, std::move(reply_));
+void WriteOperation::StartNextRound(Core& core, WriteOp op) {
+  WriteOperation next(collection, std::move(op), options, std::move(reply_));
   next.options.tenants = TenantsOf(next.op_);
   // The shards remember the rejection under the old session. Any fixed mapping will do.
   next.session_ = session_;
-  next.session_.session = (session_.session * 0x9e3779b97f4a7c15 + 0x632be59bd9b4e019) | 1;
+  if (session_.session != 0)
+    next.session_.session = (session_.session * 0x9e3779b97f4a7c15 + 0x632be59bd9b4e019) | 1;
   next.ticket_ = ticket_;
+  next.stored_ = stored_;
   next.round_ = round_ + 1;
   next.result_ = std::move(result_);
   next.worst_ = worst_;
@@ -220,9 +223,15 @@ void WriteOperation::Reply(Core& core) {
 }
 
 void WriteOperation::Fail(Core& core, Status status) {
-  if (round_ > 0) {
+  std::vector<WriteOp> rest;
+  // No shard remembers a rate limit's rejection. A retry in the client's own session could
+  // therefore take other rounds, and apply points twice.
+  if (ReasonOf(status) == Reason::kRateLimited && options.write_session.session == 0)
+    TakeBlamelessPoints(status, &op_, &rest);
+  if (round_ > 0 || !rest.empty()) {
+    if (worst_.ok()) worst_ = std::move(status);
     for (PointId& id : IdsOf(op_)) result_.not_done.push_back(std::move(id));
-    return Reply(core);
+    return rest.empty() ? Reply(core) : StartNextRound(core, std::move(rest.front()));
   }
   if (ticket_.identity.session != 0) core.sessions().End(ticket_);
   reply_(std::move(status));

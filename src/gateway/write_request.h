@@ -14,7 +14,8 @@ namespace vectron::gateway {
 //
 // If a shard rejects its part because of some tenants (TenantRejection), the points of the others
 // are sent again, in another *round*. Its session derives from that of the round before, so a
-// client's retry of the whole write is still applied once.
+// client's retry of the whole write is still applied once. The rate limits of tenants
+// start a round too.
 class WriteOperation : public OperationBase {
  public:
   using Input = WriteOp;
@@ -41,9 +42,9 @@ class WriteOperation : public OperationBase {
   void Fail(Core& core, Status status);
 
  private:
-  // Moves the points of the tenants that have not caused the part's error to `rest`.
-  void TakeBlamelessPoints(Part<WriteOperation>* part, std::vector<WriteOp>* rest) const;
-  void StartNextRound(Core& core, std::vector<WriteOp> rest);
+  // Moves the points of the tenants that have not caused `error` from `write` to `rest`.
+  void TakeBlamelessPoints(const Status& error, WriteOp* write, std::vector<WriteOp>* rest) const;
+  void StartNextRound(Core& core, WriteOp op);
   void Reply(Core& core);
 
   WriteOp op_;

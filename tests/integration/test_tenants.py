@@ -513,6 +513,19 @@ def test_rate_limit_is_shared_by_the_credentials_of_a_tenant(manager):
     assert collection.manage("GET", "/tenants/acme")["points_count"] == len(OWN_IDS) - 1
 
 
+def test_rate_limit_of_one_tenant_does_not_fail_the_points_of_others(manager):
+    collection = Collection(manager)
+    for tenant in ("a", "b"):
+        collection.manage("PUT", f"/tenants/{tenant}/limits", {"write_rate_limit": 1})
+        collection.put(tenant, [point(1)])
+    points = [point(9) | {"shard_key": tenant} for tenant in "abc"]
+    status, response = manager.send("PUT", f"{collection.path}/points", {"points": points})[:2]
+    assert status == 429 and "retry_after_ms" in response["status"]["details"]
+    for outcome, tenants in (("done", "c"), ("not_done", "ab")):
+        assert sorted(each["shard_key"] for each in response["result"][outcome]) == list(tenants)
+    assert collection.manage("POST", "/points/count", {"shard_key": list("abc")})["count"] == 3
+
+
 def test_another_tenant_cannot_revive_a_revoked_token(manager):
     collection = Collection(manager)
     claim = {"collection": collection.name, "matches": [{"key": "word", "value": "w99"}]}
