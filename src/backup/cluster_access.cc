@@ -28,6 +28,16 @@ constexpr std::chrono::milliseconds kTransferRetryDelay{250};
 
 }  // namespace
 
+std::vector<int64_t> ClusterAccess::ClockCorrectionsMs() const {
+  constexpr int64_t kDriftMsMax = 60'000;
+  std::vector<int64_t> times;
+  const cluster::TimeRecord record = time ? time() : cluster::TimeRecord();
+  for (const cluster::TimeRecord::Step& step : record.steps()) {
+    if (step.size_ms() > kDriftMsMax) times.push_back(step.to_ms());
+  }
+  return times;
+}
+
 StatusOr<cluster::ClusterMapPtr> ClusterAccess::ReadMap(Job* job) const {
   return job->Await<cluster::ClusterMapPtr>(
       [this](auto done) { placement->GetMap(CallDeadline(), std::move(done)); });

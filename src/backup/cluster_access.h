@@ -26,8 +26,13 @@ struct ClusterAccess {
   std::function<cluster::WorkerApi*(NodeId)> find_worker;  // Returns null for an unknown node.
   // Returns this node's latest cluster map without blocking, or null if it has none.
   std::function<cluster::ClusterMapPtr()> cached_map;
+  // Returns this node's copy of the time by which points expire. May be null.
+  std::function<cluster::TimeRecord()> time = nullptr;
 
   Deadline CallDeadline() const { return runtime->Now() + kCallTimeout; }
+  // Returns the Unix times, oldest first, to which the cluster's time was moved after its clocks
+  // had been behind (ADR 83). Points that were written before one look older than they are.
+  std::vector<int64_t> ClockCorrectionsMs() const;
   // Reads the cluster map linearizably. Returns UNSUPPORTED until all nodes support backups.
   StatusOr<cluster::ClusterMapPtr> ReadMap(Job* job) const;
 };

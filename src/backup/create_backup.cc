@@ -220,6 +220,8 @@ Status BackUpCollections(const CollectionsByName& selected, const CreateOptions&
 Status CreateBackup(const CreateOptions& options, const ClusterAccess& cluster,
                     Repository* repository, Job* job) {
   Manifest manifest{cluster.runtime->WallTimeMs(), options.label, {}, "", cluster.cluster_id};
+  for (const int64_t time_ms : cluster.ClockCorrectionsMs())
+    manifest.clock_corrected_at_ms = time_ms;
   VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster.ReadMap(job));
   const CollectionsByName selected = SelectCollections(*map, options.collections);
   if (selected.empty()) job->Warn("the cluster has no collections, so the backup is empty");

@@ -115,6 +115,7 @@ StatusOr<Manifest> DecodeManifestPayload(std::string_view payload) {
   manifest_pb::Manifest in;
   VECTRON_RETURN_IF_ERROR(cluster::ParseBounded(payload, &in));
   Manifest manifest{in.created_at_ms(), in.label(), {}, in.archive_sha256(), in.cluster_id()};
+  manifest.clock_corrected_at_ms = in.clock_corrected_at_ms();
   if (!manifest.archive_sha256.empty() && !IsSha256Hex(manifest.archive_sha256)) {
     return InvalidArgument("the archive's hash is malformed");
   }
@@ -188,6 +189,7 @@ std::string EncodeManifest(const Manifest& manifest) {
   out.set_label(manifest.label);
   out.set_archive_sha256(manifest.archive_sha256);
   out.set_cluster_id(manifest.cluster_id);
+  out.set_clock_corrected_at_ms(manifest.clock_corrected_at_ms);
   for (const std::string& name : manifest.missing_collections) out.add_missing_collections(name);
   for (const ApiKey& key : manifest.api_keys)
     cluster::catalog_proto::ToProto(key, out.add_api_keys());

@@ -59,6 +59,7 @@ struct Manifest {
   std::string cluster_id = {};                        // Of the cluster that was backed up.
   std::vector<std::string> missing_collections = {};  // Those that could not be backed up.
   std::vector<ApiKey> api_keys = {};
+  int64_t clock_corrected_at_ms = 0;  // The last of ClusterAccess::ClockCorrectionsMs, or 0.
 
   bool has_points() const;
   // Whether the backup has points, and all the collections that it should have.

@@ -32,6 +32,7 @@ struct RestorePlan {
   bool replaces = false;     // Whether a collection with that name exists.
   uint32_t shard_count = 0;  // To which the backup's shards are split or merged, unless it is 0.
   model::Expiry expiry;
+  std::string expiry_warning = {};
 };
 
 // Detects a name conflict early. Otherwise, the restore would fail only in its last step, Publish.
@@ -144,6 +145,28 @@ StatusOr<uint64_t> CountExpiredPoints(const cluster::ShardInfo& shard, const mod
     if (counted.ok()) return counted->stats.point_count;
     VECTRON_RETURN_IF_ERROR(backoff.BackOffOrFail(counted.status()));
   }
+}
+
+// Pauses a time to live that would count a correction of the clock as time that has passed, because
+// this cluster does not know of that correction.
+void PauseIfStampsAreWrong(const Manifest& manifest, const ClusterAccess& cluster,
+                           RestorePlan* plan) {
+  const int64_t corrected_at_ms = manifest.clock_corrected_at_ms;
+  const std::vector<int64_t> known = cluster.ClockCorrectionsMs();
+  if (corrected_at_ms <= 0 || !IsActive(plan->expiry) || !plan->expiry.field().empty() ||
+      std::find(known.begin(), known.end(), corrected_at_ms) != known.end()) {
+    return;
+  }
+  const auto ttl_s =
+      static_cast<int64_t>(std::min<uint64_t>(plan->expiry.ttl_seconds(), UINT32_MAX));
+  const int64_t remaining_s = corrected_at_ms / 1000 + ttl_s - cluster.runtime->WallTimeMs() / 1000;
+  if (remaining_s <= 0) return;
+  plan->expiry.set_paused(true);
+  plan->expiry_warning = fmt::format(
+      "points of collection '{0}' may look older than they are, because a slow clock was corrected "
+      "before the backup, so its expiry is paused: after {1} more hours, run `vectron admin "
+      "resume-expiry --collection {0}`",
+      plan->config.name, remaining_s / 3600 + 1);
 }
 
 struct StagedCollection {
@@ -260,7 +283,9 @@ Status RestoreBatch(std::span<const RestorePlan> plans, const RestoreOptions& op
                                                          .replace = options.replace});
     if (!published.ok()) return annotate_with_collection(published, plan);
     staged[i].staging.reset();
-    if (!expiry_warning.empty()) job->Warn(expiry_warning);
+    for (const std::string& warning : {plan.expiry_warning, expiry_warning}) {
+      if (!warning.empty()) job->Warn(warning);
+    }
     job->Update([&](JobInfo& info) { info.collections.push_back(plan.config.name); });
     job->RecordChange(
         fmt::format("{} collection {}", plan.replaces ? "replace" : "restore", plan.config.name));
@@ -312,6 +337,7 @@ Status RestoreBackup(const RestoreOptions& options, const ClusterAccess& cluster
   for (const CollectionBackup& source : manifest.collections) {
     if (!options.collection.empty() && options.collection != source.settings.config.name) continue;
     VECTRON_ASSIGN_OR_RETURN(plans.emplace_back(), PlanRestore(source, options, *map));
+    PauseIfStampsAreWrong(manifest, cluster, &plans.back());
     job->Update([&](JobInfo& info) {
       info.total_shard_count += static_cast<uint32_t>(source.shards.size());
       for (const ShardBackup& shard : source.shards) info.total_bytes += shard.size_bytes();

@@ -360,8 +360,9 @@ Status Node::PollOpenLog() {
   }
   const std::string message = fmt::format(
       "{}. This node will be rebuilt once the placement group has a quorum without it. If that is "
-      "impossible, see `vectron admin salvage`",
-      std::string(log_damage_.message()));
+      "impossible, stop it, and run `vectron admin salvage --data-dir {}`, which first shows what "
+      "would be lost",
+      std::string(log_damage_.message()), dir_->path());
   access_->SetStartupProgress(message);
   return MakeError(Reason::kUnavailable, message);
 }
@@ -579,6 +580,7 @@ void Node::Serve() {
       .placement = network_->placement(),
       .find_worker = std::bind_front(&Node::FindWorker, this),
       .cached_map = [this] { return local_status_->Map(); },
+      .time = [this] { return worker_->Time(); },
   });
   const auto placement_status = [this] {
     return SyncCall<cluster::ClusterStatus>([this](auto done) {

@@ -415,7 +415,7 @@ Status RunSalvage(const server::SalvageOptions& options) {
   if (report.lines.empty()) {
     fmt::print(
         "Nothing needs salvage. Replicas that have peers were not checked: the node rebuilds them "
-        "from those.\n");
+        "from those. If all of those are damaged or lost too, add --abandon-peers.\n");
     return OkStatus();
   }
   if (!report.has_repairs) return InvalidArgument("nothing was changed");
