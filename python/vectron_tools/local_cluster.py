@@ -20,6 +20,8 @@ _PORT_BLOCKS = range(12_000, 32_000, 20)
 _RESERVATIONS_MAX = 50
 _reservations = []
 
+DIVERGENCE_LOG = "data differs from the majority's"
+
 
 class _NotYet(Exception):
     """Says why a condition of `_wait` does not hold."""
@@ -257,7 +259,7 @@ class Cluster:
 
         Retries if some replicas could not be compared, because a node may still be reconnecting
         after a network partition. With `await_repair`, also retries while a replica reports a
-        corrupt file.
+        corrupt file. Otherwise also fails if the cluster has repaired a difference by itself.
         """
 
         def are_equal():
@@ -270,6 +272,9 @@ class Cluster:
             return True
 
         _wait(are_equal, "a comparison of all replicas", timeout_s, interval_s=0.5)
+        for node in self.running:
+            if not await_repair and DIVERGENCE_LOG in node.log():
+                raise vectron_process.ServerFailed(f"a replica has diverged:\n{node.log_tail()}")
 
     # Saved state --------------------------------------------------------------
 

@@ -239,10 +239,12 @@ void ToProto(const Tombstone& tombstone, pb::Tombstone* out) {
   out->set_group(tombstone.group.value());
   out->set_replica(tombstone.replica.value());
   out->set_node(tombstone.node.value());
+  out->set_kept_for(tombstone.kept_for.value());
 }
 
 Tombstone FromProto(const pb::Tombstone& in) {
-  return {GroupId(in.group()), ReplicaId(in.replica()), NodeId(in.node())};
+  return {GroupId(in.group()), ReplicaId(in.replica()), NodeId(in.node()),
+          CollectionId(in.kept_for())};
 }
 
 void ToProto(const StoreGeneration& generation, pb::StoreGeneration* out) {

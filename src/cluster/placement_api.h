@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <chrono>
+#include <compare>
 #include <cstdint>
 #include <memory>
 #include <optional>
 #include <string>
+#include <tuple>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -215,8 +217,14 @@ struct Tombstone {
   GroupId group;
   ReplicaId replica;
   NodeId node;
+  // Set by an unsafe recovery, after which the replica may have writes that no other copy has. The
+  // node quarantines its files, unless this collection has been dropped. Not part of the identity.
+  CollectionId kept_for = {};
 
-  auto operator<=>(const Tombstone&) const = default;
+  auto operator<=>(const Tombstone& other) const {
+    return std::tie(group, replica, node) <=> std::tie(other.group, other.replica, other.node);
+  }
+  bool operator==(const Tombstone& other) const { return std::is_eq(*this <=> other); }
 };
 
 // All metadata needed for routing. A map is immutable and is replaced as a whole. Every change
@@ -242,6 +250,12 @@ struct FeedReport {
   std::string error = {};      // Of the last attempt to send a batch, if it failed.
 };
 
+// A hash of a replica's points and id sets after it has applied entry `index`.
+struct ReplicaHash {
+  LogIndex index;
+  uint64_t value = 0;
+};
+
 // The status of one replica, as reported by its worker.
 struct ReplicaReport {
   ShardId shard;
@@ -255,14 +269,16 @@ struct ReplicaReport {
   // empty.
   std::string failure = {};
   uint64_t fence_version = 0;  // Version of the last applied fence.
-  bool is_warm = false;        // It has replayed its log and built its payload indexes.
+  bool is_warm = false;        // It has applied the entry that added it, and built its indexes.
   bool is_filled = false;      // It was the target of a resharding, and has flushed all its feeds.
   bool is_sealed = false;
   FeedReport feed = {};
   // Ascending hashes that each stand for an equal part of the data. Only for a multi-tenant
   // collection, whose data is not spread evenly over the hashes. Empty until they are known.
   std::vector<uint64_t> hash_quantiles = {};
-  uint64_t unreadable_time_count = 0;  // See shard::ExpiryScan. Set by a leader.
+  uint64_t unreadable_time_count = 0;    // See shard::ExpiryScan. Set by a leader.
+  std::vector<ReplicaHash> hashes = {};  // At different indexes. See worker::HashReporter.
+  bool has_failed_verification = false;  // Its stored data does not match its own hash.
 };
 
 using TimeRecord = internal::TimeRecord;
@@ -314,11 +330,19 @@ struct TimeBounds {
   int64_t latest_ms = 0;
 };
 
+// A replica whose data at `index` is not what a majority has. It must stop serving.
+struct DivergedReplica {
+  ShardId shard;
+  ReplicaId replica;
+  LogIndex index;
+};
+
 struct HeartbeatResponse {
   uint64_t map_version = 0;  // A worker with an older map fetches the new one.
   std::vector<LeaderTransfer> transfers = {};
   std::optional<TimeBounds> time = {};  // Absent until enough nodes have sent their time.
   std::optional<TimeRecord> time_record = {};
+  std::vector<DivergedReplica> diverged = {};
 };
 
 // The version of a data directory. The node advances it at every start and periodically, and

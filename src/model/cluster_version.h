@@ -34,6 +34,7 @@ struct Feature {
 inline constexpr Feature kExactTenantUsage{2, "exact sizes of tenants"};
 inline constexpr Feature kStoredShardKeys{2, "stored shard keys"};
 inline constexpr Feature kNodeCompaction{2, "compaction of former replicas"};
+inline constexpr Feature kEmptiedSources{2, "recovery of a lost source of a resharding"};
 
 // Use this to choose between an old and a new format or behavior.
 constexpr bool IsEnabled(const Feature& feature, ClusterVersion version) {

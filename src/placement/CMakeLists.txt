@@ -7,6 +7,7 @@ vectron_library(vectron_placement
     cluster_status.cc
     cluster_view.cc
     command_codec.cc
+    divergence.cc
     driver.cc
     fenced_change.cc
     fencing.cc
@@ -40,6 +41,7 @@ if(VECTRON_BUILD_TESTS)
       catalog_test.cc
       cluster_change_test.cc
       collection_plan_test.cc
+      divergence_test.cc
       fencing_test.cc
       lag_meter_test.cc
       liveness_test.cc
@@ -52,6 +54,7 @@ if(VECTRON_BUILD_TESTS)
       resharding_planner_test.cc
       scheduler_simulation_test.cc
       scheduler_test.cc
+      shard_recovery_test.cc
       testing/simulated_cluster.cc
     DEPS vectron_placement vectron_consensus_testing vectron_fake_host vectron_proto_internal)
 endif()

@@ -141,7 +141,7 @@ TEST_F(AdminCommandsTest, RecoveryRequiresLostQuorumAndTheAcceptDataLossFlag) {
   const std::string warning = ErrorOf(admin_request::RecoverShard(a_, false));
   for (const char* part :
        {"shard 16 of collection 'a' would be recovered from 1 of 3 replicas", "on node 4",
-        "may lose data", "the replicas on nodes 2, 3 are deleted", "--accept-data-loss"}) {
+        "may lose data", "the replicas on nodes 2, 3 are quarantined", "--accept-data-loss"}) {
     EXPECT_NE(warning.find(part), std::string::npos) << warning;
   }
   RunOk(admin_request::RecoverShard(a_, true));

@@ -51,6 +51,17 @@ void AddTombstones(const cluster::ShardInfo& shard, Catalog* catalog) {
     AddTombstone(GroupOf(shard.id), replica, catalog);
 }
 
+// Makes the nodes quarantine all former replicas of the shard that they have yet to delete.
+void KeepRemovedReplicas(GroupId group, CollectionId collection, Catalog* catalog) {
+  std::set<cluster::Tombstone>& tombstones = catalog->tombstones;
+  for (auto it = tombstones.lower_bound({group, ReplicaId(), NodeId()});
+       it != tombstones.end() && it->group == group;) {
+    auto entry = tombstones.extract(it++);
+    entry.value().kept_for = collection;
+    tombstones.insert(std::move(entry));
+  }
+}
+
 // Returns a new shard of `collection` with a replica on each of `nodes`.
 cluster::ShardInfo AllocateShard(CollectionId collection, const HashRange& range,
                                  const std::vector<NodeId>& nodes, Catalog* catalog) {
@@ -791,12 +802,20 @@ StatusOr<CommandResult> Apply(const RecoverShard& command, int64_t, Catalog* cat
   }
   std::vector<ShardReplica> copies;
   if (group.collection != nullptr) copies = group.collection->FindShard(command.shard)->Copies();
+  // The catalog's version is part of the state that all members have at this entry.
+  const bool is_enabled = IsEnabled(kEmptiedSources, catalog->cluster_version);
   if (command.refill_node != NodeId()) {
-    if (copies.empty() || !group.collection->IsTarget(command.shard) ||
-        !CanHost(id, command.refill_node, copies, *catalog)) {
+    const bool is_abandoned = std::all_of(copies.begin(), copies.end(), [&](const auto& copy) {
+      return catalog->nodes.at(copy.node).state == NodeState::kRemoved;
+    });
+    if (copies.empty() ||
+        !(CanStartEmpty(*group.collection, command.shard) || (is_enabled && is_abandoned)) ||
+        !CanHost(id, command.refill_node, is_enabled ? std::vector<ShardReplica>() : copies,
+                 *catalog)) {
       return MakeError(Reason::kStaleEpoch, "the resharding changed concurrently");
     }
     for (const ShardReplica& replica : copies) AddTombstone(id, replica, catalog);
+    KeepRemovedReplicas(id, group.collection->id, catalog);
     *group.replicas = {{AllocateReplicaId(catalog), command.refill_node}};
     group.read_replicas->clear();
     *group.conf_version = 1;  // That of a new group.
@@ -815,11 +834,13 @@ StatusOr<CommandResult> Apply(const RecoverShard& command, int64_t, Catalog* cat
   for (const ShardReplica& replica : copies) {
     if (replica.replica != command.survivor) AddTombstone(id, replica, catalog);
   }
+  KeepRemovedReplicas(id, group.collection->id, catalog);
   *group.replicas = {replacement};
   group.read_replicas->clear();
   ++*group.conf_version;
-  // The targets may have changes that the survivor lacks.
-  if (group.collection->IsSource(command.shard)) AbortResharding(group.collection, catalog);
+  // From version 2 on, the planner aborts, once it knows that the survivor is not sealed.
+  if (!is_enabled && group.collection->IsSource(command.shard))
+    AbortResharding(group.collection, catalog);
   return CommandResult{replacement.replica.value(), ++catalog->map_version};
 }
 
@@ -1014,6 +1035,11 @@ cluster::ClusterMapPtr MakeClusterMap(const Catalog& catalog) {
   map->tombstones.assign(catalog.tombstones.begin(), catalog.tombstones.end());
   for (const auto& [name, key] : catalog.api_keys) map->api_keys.emplace(key.secret_hash, key);
   return map;
+}
+
+bool CanStartEmpty(const cluster::CollectionInfo& collection, ShardId shard) {
+  return collection.IsTarget(shard) ||
+         (collection.IsSource(shard) && collection.resharding->is_switching);
 }
 
 Catalog CatalogFromMap(const cluster::ClusterMap& map) {

@@ -205,8 +205,8 @@ struct RecoverShard {
   ShardId shard;
   uint64_t conf_version = 0;  // the version that the decision is based on
   ReplicaId survivor;
-  // Set instead of `survivor` for a target of a resharding that has lost all replicas. It starts
-  // again, empty, on this node. Its sources still have their data, and feed it once more.
+  // Set instead of `survivor` for a shard that has lost all replicas. It starts again, empty, on
+  // this node. Requires CanStartEmpty, or that the shard's nodes have all been removed.
   NodeId refill_node = {};
 
   bool operator==(const RecoverShard&) const = default;
@@ -310,6 +310,10 @@ Status RequireIndexSettings(const cluster::CollectionSettings& settings, const C
 // The replication factor of a collection that does not specify one. Draining workers count, because
 // a drain is usually temporary.
 uint32_t DefaultReplicationFactor(const Catalog& catalog);
+
+// Whether other shards have the shard's points: the sources of a target, which feed it once more,
+// or the targets of a switching source.
+bool CanStartEmpty(const cluster::CollectionInfo& collection, ShardId shard);
 
 // Extracts the part of the catalog that gateways and workers need.
 cluster::ClusterMapPtr MakeClusterMap(const Catalog& catalog);

@@ -470,7 +470,9 @@ TEST_F(ReplicaChangeTest, UnsafeRecoveryKeepsOneReplicaAndGivesItANewId) {
   const GroupId group = GroupOf(shard().id);
   const std::set<cluster::Tombstone> others{{group, old[0].replica, old[0].node},
                                             {group, old[2].replica, old[2].node}};
-  EXPECT_EQ(catalog_.tombstones, others) << "the other replicas are deleted if their nodes return";
+  EXPECT_EQ(catalog_.tombstones, others) << "the other replicas are removed if their nodes return";
+  for (const cluster::Tombstone& removed : catalog_.tombstones)
+    EXPECT_EQ(removed.kept_for, shard().collection);
   EXPECT_EQ(FailureReason({1, recovery}, &catalog_), Reason::kStaleEpoch) << "duplicate command";
   EXPECT_EQ(FailureReason({1, RecoverShard{shard().id, 2, old[1].replica}}, &catalog_),
             Reason::kInvalidArgument);

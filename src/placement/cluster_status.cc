@@ -9,6 +9,7 @@
 #include <set>
 #include <string>
 
+#include "placement/divergence.h"
 #include "placement/shard_recovery.h"
 
 namespace vectron::placement {
@@ -186,6 +187,8 @@ cluster::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan
     out->set_blocked_reason(EscapeUnlessUtf8(resharding.blocked_reason()));
   }
   for (const std::string& advice : ShardRecoveryAdvice(view)) status.add_advice(advice);
+  if (const std::string advice = FindDivergence(view).Advice(); !advice.empty())
+    status.add_advice(advice);
   AddAdvice(view, &status);
   return status;
 }

@@ -288,6 +288,7 @@ Status Driver::CheckLeader() {
     lags_ = {};
     timekeeper_ = {};
     pins_ = {};
+    divergence_ = {};
     transfers_.clear();
     next_scheduler_run_ = Now();
   }
@@ -370,7 +371,9 @@ void Driver::RunScheduler() {
   transfers_.clear();
   for (const auto& [node, transfer] : plan.transfers) transfers_[node].push_back(transfer);
   lags_.Update(view, Now());
-  metrics_.UpdateShards(view, plan, lags_.MaxLag(Now()));
+  divergence_ = FindDivergence(view);
+  metrics_.UpdateShards(view, plan, lags_.MaxLag(Now()), divergence_);
+  metrics_.UpdateExpiry(*catalog, timekeeper_.IsPaused(Now()));
   if (plan.placement_leader.has_value()) {
     environment_.host->TransferLeadership(kPlacementGroup, *plan.placement_leader);
   }
@@ -729,6 +732,8 @@ StatusOr<cluster::HeartbeatResponse> Driver::RecordHeartbeat(
   timekeeper_.OnHeartbeat(request, is_alone, Now(), &response);
   const auto transfers = transfers_.find(request.node);
   if (transfers != transfers_.end()) response.transfers = transfers->second;
+  const auto outvoted = divergence_.outvoted.find(request.node);
+  if (outvoted != divergence_.outvoted.end()) response.diverged = outvoted->second;
   CompletePending();
   return response;
 }

@@ -12,6 +12,7 @@
 #include "base/timer_queue.h"
 #include "placement/catalog_machine.h"
 #include "placement/cluster_view.h"
+#include "placement/divergence.h"
 #include "placement/fenced_change.h"
 #include "placement/group_client.h"
 #include "placement/lag_meter.h"
@@ -186,6 +187,7 @@ class Driver final : public Placement {
   PinTable pins_;
   // Leadership transfers to send in the next heartbeat responses.
   std::map<NodeId, std::vector<cluster::LeaderTransfer>> transfers_;
+  Divergence divergence_;  // As of the last scheduler run.
   TimePoint next_scheduler_run_;
   TimePoint last_leader_check_;  // when CheckLeader last ran
   TimePoint leader_last_seen_;

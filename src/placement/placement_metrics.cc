@@ -44,7 +44,13 @@ PlacementMetrics::PlacementMetrics(MetricsRegistry* registry)
           MakeGauge(registry, "vectron_placement_reshardings", "Splits and merges in progress")),
       reshardings_blocked_(
           MakeGauge(registry, "vectron_placement_reshardings_blocked",
-                    "Splits and merges that cannot begin or proceed; 0 on followers")) {}
+                    "Splits and merges that cannot begin or proceed; 0 on followers")),
+      shards_diverged_(
+          MakeGauge(registry, "vectron_placement_shards_diverged",
+                    "Shards whose replicas differ while no majority agrees; 0 on followers")),
+      expiry_paused_(MakeGauge(registry, "vectron_placement_expiry_paused",
+                               "Collections whose expiry is paused, by their rule or because of "
+                               "the clock; 0 on followers")) {}
 
 void PlacementMetrics::Update(const Catalog& catalog, size_t watcher_count,
                               const Liveness* liveness, TimePoint now) {
@@ -59,6 +65,8 @@ void PlacementMetrics::Update(const Catalog& catalog, size_t watcher_count,
     lag_seconds_.Set(0);
     membership_changes_in_progress_.Set(0);
     reshardings_blocked_.Set(0);
+    shards_diverged_.Set(0);
+    expiry_paused_.Set(0);
   }
   size_t shard_count = 0;
   size_t read_replica_count = 0;
@@ -83,7 +91,9 @@ void PlacementMetrics::Update(const Catalog& catalog, size_t watcher_count,
   workers_alive_.Set(static_cast<double>(alive));
 }
 
-void PlacementMetrics::UpdateShards(const ClusterView& view, const Plan& plan, Duration lag) {
+void PlacementMetrics::UpdateShards(const ClusterView& view, const Plan& plan, Duration lag,
+                                    const Divergence& divergence) {
+  shards_diverged_.Set(static_cast<double>(divergence.undecided.size()));
   size_t leaderless = 0;
   size_t missing = 0;
   size_t change_count = plan.update.changes.size();
@@ -100,6 +110,15 @@ void PlacementMetrics::UpdateShards(const ClusterView& view, const Plan& plan, D
   reshardings_blocked_.Set(static_cast<double>(
       std::count_if(plan.reshardings.begin(), plan.reshardings.end(),
                     [](const auto& resharding) { return !resharding.blocked_reason().empty(); })));
+}
+
+void PlacementMetrics::UpdateExpiry(const Catalog& catalog, bool is_clock_distrusted) {
+  size_t count = 0;
+  for (const auto& [name, info] : catalog.collections) {
+    const model::Expiry& rule = info.attributes.policies.expiry();
+    count += HasRule(rule) && (rule.paused() || is_clock_distrusted) ? 1 : 0;
+  }
+  expiry_paused_.Set(static_cast<double>(count));
 }
 
 }  // namespace vectron::placement

@@ -6,6 +6,7 @@
 #include "base/metrics.h"
 #include "placement/catalog.h"
 #include "placement/cluster_view.h"
+#include "placement/divergence.h"
 #include "placement/liveness.h"
 #include "placement/scheduler.h"
 
@@ -23,7 +24,10 @@ class PlacementMetrics {
               TimePoint now);
   // Call on the leader after each scheduler run. `lag` is the longest time for which any shard
   // replica has been missing a log entry that the shard's leader has applied.
-  void UpdateShards(const ClusterView& view, const Plan& plan, Duration lag);
+  void UpdateShards(const ClusterView& view, const Plan& plan, Duration lag,
+                    const Divergence& divergence);
+  // Call on the leader. `is_clock_distrusted` is from Timekeeper::IsPaused.
+  void UpdateExpiry(const Catalog& catalog, bool is_clock_distrusted);
 
  private:
   prometheus::Gauge& is_leader_;
@@ -40,6 +44,8 @@ class PlacementMetrics {
   prometheus::Gauge& read_replicas_;
   prometheus::Gauge& reshardings_;
   prometheus::Gauge& reshardings_blocked_;
+  prometheus::Gauge& shards_diverged_;
+  prometheus::Gauge& expiry_paused_;
 };
 
 }  // namespace vectron::placement

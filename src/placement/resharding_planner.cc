@@ -122,6 +122,20 @@ Status CheckEqualRangesFitTenants(const ClusterView& view, Groups shards, uint32
   return OkStatus();
 }
 
+// Whether `source` has had an unsafe recovery since `targets` were created. Replica ids increase.
+bool IsRecoveredSince(const Group& source, Groups targets) {
+  ReplicaId oldest(UINT64_MAX);
+  for (const Group& target : targets) {
+    for (const cluster::ShardReplica& replica : target.shard->replicas) {
+      oldest = std::min(
+          oldest, replica.recovered_from == ReplicaId() ? replica.replica : replica.recovered_from);
+    }
+  }
+  return std::any_of(source.replicas.begin(), source.replicas.end(), [&](const Replica& replica) {
+    return replica.info.recovered_from != ReplicaId() && replica.info.replica > oldest;
+  });
+}
+
 // A resharding that should happen.
 struct Wish {
   Groups sources;
@@ -259,6 +273,16 @@ class CollectionPlanner {
     }
     if (any(sources, [](const Group& source) { return !source.leader.has_value(); })) {
       return std::nullopt;
+    }
+    // The targets may have changes that a recovered source lacks. But its log may end with a seal.
+    const auto is_recovered = [&](const Group& source) {
+      return IsRecoveredSince(source, targets);
+    };
+    if (any(sources, is_recovered)) {
+      const bool is_replaying = any(sources, [&](const Group& source) {
+        return is_recovered(source) && !source.leader_report()->is_warm;
+      });
+      return is_replaying ? std::nullopt : std::optional(Step::kAbort);
     }
     const uint64_t index_max = targets.front().shard->start_index.value() - kStartIndexMargin / 2;
     if (any(targets, [&](const Group& target) { return MustGiveUp(target); }) ||

@@ -44,11 +44,13 @@ StatusOr<cluster::ClusterMapPtr> LoadRemains(const std::string& dir, const conse
   if (cached_map != nullptr && cached_map->version > map->version) map = cached_map;
   if (!map->cluster_id.empty()) return map;
   return Corruption(
-      "the catalog, its log and the cached cluster map are all lost: restore a backup");
+      "the catalog, its log and the cached cluster map are all lost: restore a backup, or "
+      "salvage with --abandon-peers, which makes collections from the shards' files");
 }
 
 // Returns the next command that lets `node` serve the shard without other nodes, if there is one.
-std::optional<decltype(Command::body)> NextTakeoverStep(const cluster::CollectionInfo& collection,
+std::optional<decltype(Command::body)> NextTakeoverStep(const cluster::ClusterMap& map,
+                                                        const cluster::CollectionInfo& collection,
                                                         const cluster::ShardInfo& shard,
                                                         NodeId node) {
   for (const cluster::ShardReplica& copy : shard.Copies()) {
@@ -58,8 +60,25 @@ std::optional<decltype(Command::body)> NextTakeoverStep(const cluster::Collectio
       return std::nullopt;
     return RecoverShard{shard.id, shard.epoch.conf_version, copy.replica};
   }
-  if (collection.IsTarget(shard.id)) return std::nullopt;
-  return NextReplacementStep(collection, shard, LogIndex(), node).value_or(AdminPlan()).command;
+  const std::optional<cluster::Resharding>& resharding = collection.resharding;
+  if (!resharding.has_value() || resharding->sources == std::vector{shard.id})
+    return NextReplacementStep(collection, shard, LogIndex(), node).value_or(AdminPlan()).command;
+  // Do not abort: a source may be sealed, and the targets may have the points of a lost one.
+  if (collection.IsSource(shard.id) && !resharding->is_switching) {
+    UpdateReplicas update;
+    update.advanced = {
+        {collection.config.name, resharding->targets.front().id, AdvanceResharding::Step::kSwitch}};
+    return update;
+  }
+  const bool has_former_replica =
+      std::any_of(map.tombstones.begin(), map.tombstones.end(), [&](const auto& removed) {
+        return removed.group == GroupOf(shard.id) && removed.node == node;
+      });
+  if (has_former_replica ||
+      !(CanStartEmpty(collection, shard.id) || IsEnabled(kEmptiedSources, map.cluster_version))) {
+    return std::nullopt;
+  }
+  return RecoverShard{shard.id, shard.epoch.conf_version, {}, node};
 }
 
 // Applies such commands until none of them changes the catalog.
@@ -69,7 +88,7 @@ Status TakeOverShards(NodeId node, const CatalogMachine& machine,
     map = machine.Map();
     for (const auto& [name, collection] : map->collections) {
       for (const cluster::ShardInfo* shard : collection.AllShards()) {
-        auto command = NextTakeoverStep(collection, *shard, node);
+        auto command = NextTakeoverStep(*map, collection, *shard, node);
         if (!command.has_value()) continue;
         VECTRON_RETURN_IF_ERROR(apply(*std::move(command)));
         break;  // `collection` is out of date.

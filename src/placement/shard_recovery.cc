@@ -28,6 +28,9 @@ std::vector<const Replica*> CopiesOf(const Group& shard) {
 
 bool IsJoining(const Replica& copy) { return copy.info.state == cluster::ReplicaState::kJoining; }
 
+// Whether the live copy has all points, but for the last writes.
+bool IsComplete(const Replica& copy) { return !IsJoining(copy) || copy.report->is_warm; }
+
 // Whether the copy has failed on a node that runs.
 bool IsDamaged(const Replica& copy, const ClusterView& view) {
   return !copy.live && view.nodes()[copy.node].alive;
@@ -44,7 +47,7 @@ std::string SalvageAdvice(uint64_t node) {
 // Returns the best intact copy, or null if there is none.
 const Replica* FindSurvivor(const Group& shard) {
   const auto rank = [](const Replica* copy) {
-    return std::pair(!IsJoining(*copy), copy->report->stats.applied);
+    return std::pair(IsComplete(*copy), copy->report->stats.applied);
   };
   const Replica* best = nullptr;
   for (const Replica* copy : CopiesOf(shard)) {
@@ -53,6 +56,14 @@ const Replica* FindSurvivor(const Group& shard) {
     if (best == nullptr || rank(best) < rank(copy)) best = copy;
   }
   return best;
+}
+
+// Returns a copy that had all points before it failed on a node that runs, or null.
+const Replica* FindDamaged(const Group& shard, const ClusterView& view) {
+  for (const Replica* copy : CopiesOf(shard)) {
+    if (IsDamaged(*copy, view) && !IsJoining(*copy)) return copy;
+  }
+  return nullptr;
 }
 
 // Checks that the shard has lost its quorum, as far as heartbeats show.
@@ -98,7 +109,15 @@ Status CheckCopiesReported(const Group& shard, bool has_survivor) {
 
 std::string DescribeCopy(const Replica& copy, const ClusterView& view) {
   const cluster::ReplicaReport* const report = copy.report;
-  if (IsDamaged(copy, view)) return "cannot serve: " + report->failure;
+  if (IsDamaged(copy, view)) {
+    // Errors are cut off at 1 KiB. `admin status` shows the whole failure.
+    constexpr size_t kFailureBytesMax = 100;
+    const std::string& failure = report->failure;
+    return "cannot serve: " +
+           (failure.size() <= kFailureBytesMax
+                ? failure
+                : failure.substr(0, failure.rfind(' ', kFailureBytesMax)) + " ...");
+  }
   std::string text = copy.live ? "running" : "unreachable";
   if (view.nodes()[copy.node].info->state == cluster::NodeState::kRemoved) text = "removed";
   if (IsJoining(copy)) text += ", being added";
@@ -117,8 +136,8 @@ Status Preview(const Group& shard, const ClusterView& view, const std::string& o
                     all[i]->info.node.value(), DescribeCopy(*all[i], view));
   }
   return InvalidArgument(fmt::format(
-      "{} {}. Its copies are:{}\nIf enough nodes for a quorum can be restarted with their data "
-      "directories, do that instead. Otherwise, repeat the command with --accept-data-loss",
+      "{} {}. If enough nodes for a quorum can be restarted with their data directories, do that "
+      "instead. Otherwise, repeat the command with --accept-data-loss. Its copies are:{}",
       NameOf(shard), outcome, copies));
 }
 
@@ -136,11 +155,10 @@ StatusOr<AdminPlan> ContinueFrom(const Replica& survivor, const Group& shard,
       fmt::format(
           "would be recovered from 1 of {} replicas: the one on node {}, which {}. This may "
           "lose data: writes that this replica has not received are lost even if they were "
-          "acknowledged, and the replicas on nodes {} are deleted, or quarantined if they "
-          "are damaged",
+          "acknowledged, and the replicas on nodes {} are quarantined",
           shard.shard->copy_count(), survivor.info.node.value(),
           survivor.live ? fmt::format("has {} points", survivor.report->stats.point_count)
-                        : "is damaged and then needs `vectron admin salvage`",
+                        : "is damaged and then needs `vectron admin salvage --data-dir DIR`",
           fmt::join(others, ", ")));
 }
 
@@ -151,15 +169,20 @@ StatusOr<NodeId> SelectNode(const Group& shard, const ClusterView& view) {
   return InvalidArgument(fmt::format("no other worker has room for {}: add one", NameOf(shard)));
 }
 
-StatusOr<AdminPlan> Refill(const Group& target, bool accepts_data_loss, const ClusterView& view) {
-  VECTRON_ASSIGN_OR_RETURN(const NodeId node, SelectNode(target, view));
-  if (!accepts_data_loss) {
-    return Preview(target, view,
-                   "has no surviving replica, and would be copied again from the shards that it "
-                   "replaces. This loses any writes that it has acknowledged since it took over "
-                   "from them");
+// See CanStartEmpty.
+StatusOr<AdminPlan> StartEmpty(const Group& shard, bool accepts_data_loss,
+                               const ClusterView& view) {
+  VECTRON_ASSIGN_OR_RETURN(const NodeId node, SelectNode(shard, view));
+  if (accepts_data_loss) {
+    return AdminPlan{RecoverShard{shard.shard->id, shard.conf_version, {}, node}, {}};
   }
-  return AdminPlan{RecoverShard{target.shard->id, target.conf_version, {}, node}, {}};
+  return Preview(shard, view,
+                 shard.is_target()
+                     ? "has no surviving replica, and would be copied again from the shards that "
+                       "it replaces. This loses any writes that it has acknowledged since it took "
+                       "over from them"
+                     : "has no surviving replica, so the shards that replace it would take over "
+                       "with what it has sent them. This loses its last writes");
 }
 
 StatusOr<AdminPlan> ReplaceWithNewShard(const Group& shard, bool accepts_data_loss,
@@ -182,8 +205,7 @@ StatusOr<AdminPlan> ReplaceWithNewShard(const Group& shard, bool accepts_data_lo
     if (!lost.empty()) {
       outcome += fmt::format(
           ". Its nodes ({}) would be permanently removed, with their copies of other shards; their "
-          "files "
-          "are kept, and `vectron admin salvage --abandon-peers` can read them",
+          "files are kept, and `vectron export --data-dir DIR` can read them",
           fmt::join(lost, ", "));
     }
     return Preview(shard, view, outcome);
@@ -202,14 +224,19 @@ StatusOr<AdminPlan> PlanShardRecovery(const Group& shard, bool accepts_data_loss
   VECTRON_RETURN_IF_ERROR(CheckQuorumLost(shard, view));
   const Replica* const survivor = FindSurvivor(shard);
   VECTRON_RETURN_IF_ERROR(CheckCopiesReported(shard, survivor != nullptr));
-  if (survivor != nullptr) return ContinueFrom(*survivor, shard, accepts_data_loss, view);
-  if (shard.is_target()) return Refill(shard, accepts_data_loss, view);
-  for (const Replica* copy : CopiesOf(shard)) {
-    if (!IsDamaged(*copy, view) || IsJoining(*copy)) continue;
-    if (!NeedsSalvage(shard, view)) return ContinueFrom(*copy, shard, accepts_data_loss, view);
+  const Replica* const damaged = shard.is_target() ? nullptr : FindDamaged(shard, view);
+  // Damage usually costs a few points, but a copy that is still being filled can lack any number.
+  if (survivor != nullptr && (damaged == nullptr || IsComplete(*survivor)))
+    return ContinueFrom(*survivor, shard, accepts_data_loss, view);
+  if (damaged != nullptr) {
+    if (!NeedsSalvage(shard, view)) return ContinueFrom(*damaged, shard, accepts_data_loss, view);
     return InvalidArgument(fmt::format("the only copy of {} {}. If its files are damaged, {}",
-                                       NameOf(shard), DescribeCopy(*copy, view),
-                                       SalvageAdvice(copy->info.node.value())));
+                                       NameOf(shard), DescribeCopy(*damaged, view),
+                                       SalvageAdvice(damaged->info.node.value())));
+  }
+  if (CanStartEmpty(*shard.collection, shard.shard->id) &&
+      (shard.is_target() || IsEnabled(kEmptiedSources, view.catalog().cluster_version))) {
+    return StartEmpty(shard, accepts_data_loss, view);
   }
   return ReplaceWithNewShard(shard, accepts_data_loss, view);
 }
@@ -239,7 +266,7 @@ StatusOr<AdminPlan> NextReplacementStep(const cluster::CollectionInfo& collectio
     return MakeError(
         Reason::kUnavailable,
         fmt::format("shard {} has no surviving replica, and cannot be replaced while a "
-                    "split or merge of its collection is switching",
+                    "split or merge of its collection is switching, until all nodes are upgraded",
                     shard.id.value()));
   }
   update.advanced = {{name, target, Step::kAbort}};

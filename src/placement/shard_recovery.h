@@ -10,11 +10,13 @@
 // Unsafe recovery of a shard that has permanently lost its quorum (ADR 64). The shard continues
 // from the first of these that exists:
 // 1. The intact copy, voter or read replica, that has applied the most entries.
-// 2. A copy that was being added, and has received points.
-// 3. For the target of a resharding, its sources.
-// 4. A damaged copy, which the operator then salvages.
+// 2. A damaged copy, which the operator then salvages. The target of a resharding skips this.
+// 3. A copy that was being added, and has received only some points.
+// 4. For the target of a resharding, its sources. For a switching source, its targets.
 // 5. Nothing: a new shard takes over the hash range. The lost nodes are removed first, because a
 //    removed node never deletes its files.
+//
+// The other copies are quarantined.
 
 namespace vectron::placement {
 

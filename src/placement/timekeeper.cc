@@ -239,6 +239,11 @@ std::string Timekeeper::DescribeState() const {
   return "The clock agrees with the trusted time again.";
 }
 
+bool Timekeeper::IsPaused(TimePoint now) const {
+  if (record_.has_value() && !record_->is_interrupted()) return GetState() != State::kNormal;
+  return Clocks(now).size() == 1;
+}
+
 std::vector<std::string> Timekeeper::Describe(TimePoint now) const {
   std::vector<std::string> texts;
   const auto clocks = Clocks(now);
@@ -249,9 +254,10 @@ std::vector<std::string> Timekeeper::Describe(TimePoint now) const {
         clocks.back().second.value(), TimeSpanText(clocks.back().first - clocks.front().first),
         clocks.front().second.value()));
   }
+  if (!IsPaused(now)) return texts;
   if (record_.has_value() && !record_->is_interrupted()) {
-    if (GetState() != State::kNormal) texts.push_back(DescribeState());
-  } else if (clocks.size() == 1) {
+    texts.push_back(DescribeState());
+  } else {
     texts.emplace_back(
         "Expiry by the clock is paused until a second node confirms the time. Start the other "
         "nodes, or remove them with `vectron admin remove-worker`.");

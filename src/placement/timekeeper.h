@@ -40,6 +40,8 @@ class Timekeeper {
   // again. Returns INVALID_ARGUMENT if the clocks disagree.
   Status Resume(const v1::ResumeExpiry& request, TimePoint now);
 
+  // Whether expiry by the clock is paused.
+  bool IsPaused(TimePoint now) const;
   // Returns a sentence or two for each problem with the time, with its remedy.
   std::vector<std::string> Describe(TimePoint now) const;
 

@@ -36,6 +36,7 @@ vectron_library(vectron_server
     membership/time_file.cc
     node.cc
     salvage.cc
+    stray_replicas.cc
     tls_reloader.cc
     version.cc
     web_origin.cc

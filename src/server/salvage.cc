@@ -15,6 +15,7 @@
 #include "server/data_dir.h"
 #include "server/membership/cached_map.h"
 #include "server/membership/identity.h"
+#include "server/stray_replicas.h"
 #include "storage/files.h"
 #include "storage/quarantine.h"
 #include "worker/replica_directories.h"
@@ -66,6 +67,25 @@ bool IsRemoved(const cluster::ClusterMap& map, NodeId node) {
   });
 }
 
+// Returns a map without collections, of a cluster whose only node has `identity`. Invents what that
+// lacks. `old` is the newest map, and may be empty.
+cluster::ClusterMap MapOfOneNode(const Identity& identity, const cluster::ClusterMap& old,
+                                 std::string cluster_id) {
+  cluster::ClusterMap map;
+  map.version = old.version;
+  map.cluster_id = std::move(cluster_id);
+  map.api_keys = old.api_keys;
+  cluster::NodeInfo& self = map.nodes.emplace_back();
+  self.node = std::max(identity.node, NodeId(1));
+  self.store = std::max(identity.store, StoreId(1));
+  self.versions = kSupportedVersions;
+  ReplicaId member = std::max(identity.placement_replica, ReplicaId(1));
+  for (const cluster::ShardReplica& replica : old.placement.replicas)
+    member = std::max(member, replica.replica);
+  map.placement.replicas = {{member, self.node}};
+  return map;
+}
+
 // One run of Salvage.
 class Salvager {
  public:
@@ -78,6 +98,7 @@ class Salvager {
   StatusOr<SalvageReport> Run() {
     VECTRON_RETURN_IF_ERROR(storage::RemoveTree(scratch_));
     VECTRON_RETURN_IF_ERROR(OpenLogs());
+    if (options_.abandon_peers) VECTRON_RETURN_IF_ERROR(CompleteCachedMap());
     VECTRON_RETURN_IF_ERROR(LoadOrRebuildIdentity());
     VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, SalvagePlacement());
     for (const auto& [name, collection] : map->collections) {
@@ -133,14 +154,69 @@ class Salvager {
     return found == damaged_logs_.rend() ? nullptr : found->get();
   }
 
+  StatusOr<cluster::ClusterMapPtr> FindNewestMap() const {
+    VECTRON_RETURN_IF_ERROR(storage::RemoveTree(scratch_ + "/map"));
+    return placement::FindNewestMap(dir_.placement_path(), scratch_ + "/map",
+                                    LogOf(kPlacementGroup), cached_map_);
+  }
+
+  // If the node has stray replicas, makes cached_map_ the newest map, and one that has them.
+  Status CompleteCachedMap() {
+    const Identity stored = LoadIdentity(dir_.path()).value_or(Identity());
+    // Such a map may no longer have this node's shards.
+    if (cached_map_ != nullptr && IsRemoved(*cached_map_, stored.node)) cached_map_ = nullptr;
+    const StatusOr<cluster::ClusterMapPtr> newest = FindNewestMap();
+    if (!newest.ok() && ReasonOf(newest.status()) != Reason::kCorruption) return newest.status();
+    cluster::ClusterMap map = newest.ok() ? **newest : cluster::ClusterMap();
+    const worker::ReplicaDirectories directories(dir_.shards_path());
+    const auto on_disk = directories.List().value_or(std::vector<worker::ReplicaKey>());
+    const cluster::NodeInfo* const owner = FindOwner(map, dir_.shards_path());
+    NodeId self = stored.node == NodeId() && owner != nullptr ? owner->node : stored.node;
+    if (std::none_of(map.nodes.begin(), map.nodes.end(), [self](const cluster::NodeInfo& info) {
+          return info.node == self && info.state != cluster::NodeState::kRemoved;
+        })) {
+      std::string cluster_id = OriginalClusterId(stored.cluster_id);
+      for (const worker::ReplicaKey& key : on_disk) {
+        if (cluster_id.empty()) cluster_id = directories.ReadClusterId(key).value_or("");
+      }
+      map = MapOfOneNode(stored, map, cluster_id.empty() ? "salvaged" : cluster_id);
+      self = map.nodes.front().node;
+    }
+    VECTRON_ASSIGN_OR_RETURN(const auto strays, DescribeReplicas(FindStrayReplicas(map, on_disk)));
+    if (strays.empty()) return OkStatus();
+    for (const std::string& name : AdoptStrayReplicas(strays, self, &map)) {
+      ReportRepair(fmt::format(
+          "collection '{}': is made from shards that no catalog lists; their collection's name, "
+          "settings and other shards are LOST",
+          name));
+    }
+    cached_map_ = std::make_shared<const cluster::ClusterMap>(std::move(map));
+    return OkStatus();
+  }
+
+  StatusOr<std::vector<StrayReplica>> DescribeReplicas(
+      const std::vector<worker::ReplicaKey>& keys) {
+    std::vector<StrayReplica> strays;
+    for (const worker::ReplicaKey& key : keys) {
+      auto description = worker::DescribeReplica(key, ReplicaOptions(key.shard, nullptr));
+      if (ReasonOf(description.status()) == Reason::kCorruption) {
+        report_.lines.push_back(fmt::format("shard {}: no catalog lists it, and {}",
+                                            key.shard.value(),
+                                            std::string(description.status().message())));
+        continue;
+      }
+      VECTRON_RETURN_IF_ERROR(description.status());
+      if (!strays.empty() && strays.back().key.shard == key.shard) strays.pop_back();  // Older.
+      strays.push_back({key, *std::move(description)});
+    }
+    return strays;
+  }
+
   Status LoadOrRebuildIdentity() {
     const StatusOr<Identity> stored = LoadIdentity(dir_.path());
     if (stored.ok()) identity_ = *stored;
     if (ReasonOf(stored.status()) != Reason::kCorruption) return stored.status();
-    VECTRON_ASSIGN_OR_RETURN(
-        const cluster::ClusterMapPtr map,
-        placement::FindNewestMap(dir_.placement_path(), scratch_ + "/map", LogOf(kPlacementGroup),
-                                 LoadCachedMap(dir_.path())));
+    VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, FindNewestMap());
     const cluster::NodeInfo* const self = FindOwner(*map, dir_.shards_path());
     if (self == nullptr) {
       return Corruption(
@@ -158,14 +234,9 @@ class Salvager {
 
   // Salvages the catalog if that is needed and allowed. Returns the newest known cluster map.
   StatusOr<cluster::ClusterMapPtr> SalvagePlacement() {
-    cluster::ClusterMapPtr cached_map = LoadCachedMap(dir_.path());
-    if (identity_.placement_replica == ReplicaId()) {
-      if (cached_map == nullptr)
-        return Corruption("the cached cluster map is lost: start the node once");
-      if (!options_.abandon_peers) return cached_map;
-    } else if (options_.abandon_peers && cached_map != nullptr &&
-               IsRemoved(*cached_map, identity_.node)) {
-      cached_map = nullptr;  // It may no longer have this node's shards.
+    if (identity_.placement_replica == ReplicaId() && !options_.abandon_peers) {
+      if (cached_map_ != nullptr) return cached_map_;
+      return Corruption("the cached cluster map is lost: start the node once");
     }
     if (log_ != nullptr && !options_.abandon_peers) {
       auto map =
@@ -176,7 +247,7 @@ class Salvager {
     VECTRON_ASSIGN_OR_RETURN(
         const placement::SalvagedCatalog catalog,
         placement::SalvageCatalog(dir_.placement_path(), new_dir, LogOf(kPlacementGroup),
-                                  cached_map, identity_.node, options_.abandon_peers));
+                                  cached_map_, identity_.node, options_.abandon_peers));
     if (catalog.map->placement.replicas.size() > 1 && !options_.abandon_peers) return catalog.map;
     if (IsRemoved(*catalog.map, identity_.node)) {
       return InvalidArgument("this node has no cluster map from before it was removed");
@@ -278,20 +349,25 @@ class Salvager {
     }
     shard.replicas = {{local.replica, local.node}};
     shard.read_replicas.clear();
-    const LogStore* const log = LogOf(GroupOf(shard.id));
     return worker::SalvageReplica(collection, shard, local.replica,
-                                  {.shards_dir = dir_.shards_path(),
-                                   .scratch_dir = scratch_ + "/replica",
-                                   .quarantine_dir = quarantine_.dir(),
-                                   .source_log = log,
-                                   .is_source_log_damaged = log != log_.get(),
-                                   .target_log = target_log});
+                                  ReplicaOptions(shard.id, target_log));
+  }
+
+  worker::ReplicaSalvageOptions ReplicaOptions(ShardId shard, LogStore* target_log) const {
+    const LogStore* const log = LogOf(GroupOf(shard));
+    return {.shards_dir = dir_.shards_path(),
+            .scratch_dir = scratch_ + "/replica",
+            .quarantine_dir = quarantine_.dir(),
+            .source_log = log,
+            .is_source_log_damaged = log != log_.get(),
+            .target_log = target_log};
   }
 
   const SalvageOptions& options_;
   const DataDir& dir_;
   const storage::Quarantine quarantine_;
   const std::string scratch_;
+  cluster::ClusterMapPtr cached_map_ = LoadCachedMap(dir_.path());  // May be null.
   Identity identity_;
   std::unique_ptr<LogStore> log_;  // Null in a dry run if the log is damaged.
   std::vector<std::unique_ptr<const LogStore>> damaged_logs_;  // Oldest first.

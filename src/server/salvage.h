@@ -11,6 +11,7 @@ struct SalvageOptions {
   std::string data_dir;
   bool accept_data_loss = false;  // If false, the node's data is not changed.
   // Removes all other nodes from the cluster, and continues each group from this node's copy.
+  // That includes replicas that no cluster map has any more (stray_replicas.h).
   // Otherwise a group that has a copy on another node is left to be rebuilt from that copy.
   bool abandon_peers = false;
 };

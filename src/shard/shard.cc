@@ -534,6 +534,10 @@ bool Shard::CheckOnStore(ShardState& state, TimePoint now) {
   return false;
 }
 
+StateHash Shard::LastMarkerHash() const { return state()->LastRecordedHash(); }
+
+void Shard::MarkCorrupt(const Status& corruption) { state()->MarkCorrupt(corruption); }
+
 StatusOr<StateHash> Shard::Verify(LogIndex marker_index,
                                   const std::function<Status()>& check_cancelled) const {
   const std::shared_ptr<ShardState> current = state();

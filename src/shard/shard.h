@@ -118,6 +118,8 @@ class Shard : public consensus::StateMachine {
   GarbageStats garbage() const;  // What a Compaction would reclaim.
   // Replicas at the same applied index (StateHash::index) have the same hash.
   StateHash CurrentStateHash() const;
+  // Returns the hash of the last marker (see Verify), or one with index 0.
+  StateHash LastMarkerHash() const;
   ShardStats Stats() const;
   storage::DatabaseStats StoreStats() const;
   // See cluster::ReplicaReport::hash_quantiles. They are updated in the background.
@@ -136,6 +138,8 @@ class Shard : public consensus::StateMachine {
   // Returns CORRUPTION, with the file and offset, once corruption has been detected. Returns
   // UNAVAILABLE after a disk fault, which reopening the shard may resolve. Otherwise OK.
   Status CorruptionStatus() const;
+  // Records a corruption that only a comparison with other replicas can find.
+  void MarkCorrupt(const Status& corruption);
 
   // --- Indexes ---
 

@@ -262,4 +262,9 @@ std::optional<StateHash> ShardState::HashAt(LogIndex marker_index) const {
   return std::nullopt;
 }
 
+StateHash ShardState::LastRecordedHash() const {
+  MutexLock lock(mutex_);
+  return recorded_hashes_.empty() ? StateHash() : recorded_hashes_.back();
+}
+
 }  // namespace vectron::shard

@@ -78,6 +78,7 @@ class ShardState {
   // Returns the hash that was recorded at log index `marker_index` for a consistency check (see
   // Shard::Verify). Only the most recent hashes since Open are kept.
   std::optional<StateHash> HashAt(LogIndex marker_index) const;
+  StateHash LastRecordedHash() const;  // Has index 0 if there is none.
   // The log index at which the target of a resharding got its last feed, or 0 if that was before
   // Open or is yet to come.
   LogIndex filled_at() const { return LogIndex(filled_at_.load()); }

@@ -6,6 +6,7 @@ vectron_library(vectron_worker
     compactor.cc
     expirer.cc
     file_transfers.cc
+    hash_reporter.cc
     index_threads.cc
     membership_reconciler.cc
     recall_monitor.cc

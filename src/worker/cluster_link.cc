@@ -195,10 +195,10 @@ Duration ClusterLink::CheckReplicas() {
     if (!status.ok()) continue;
     current = SummaryOf(*hosted, *status);
     if (status->is_leader) CommitFence(*hosted);
-    is_resharding |= hosted->is_resharding;
+    is_resharding |= hosted->is_resharding();
     if (status->is_leader) {
       const internal::ReshardingState state = hosted->shard->resharding();
-      if (hosted->is_resharding || state.feed_start() != 0 || state.is_filling())
+      if (hosted->is_resharding() || state.feed_start() != 0 || state.is_filling())
         environment_.resharder->Wake(hosted->info.id);
     }
     if (environment_.clock->Now() < map_is_fresh_until_)
@@ -235,12 +235,17 @@ ClusterLink::ReplicaSummary ClusterLink::SummaryOf(const HostedShard& hosted,
                                                    const consensus::GroupStatus& status) const {
   const shard::Shard& shard = *hosted.shard;
   const internal::ReshardingState resharding = shard.resharding();
+  // A new or recovered replica has the earlier points once it has applied the entry that added it.
+  const bool is_member =
+      status.applied >= status.membership_index &&
+      std::any_of(status.members.begin(), status.members.end(),
+                  [&](const consensus::Member& member) { return member.replica == status.self; });
   return {.is_leader = status.is_leader,
           .term = status.term,
           .conf_version = ReachedConfVersion(hosted.info, status),
           .is_stalled = status.is_stalled,
           .fence_version = shard.fence().version(),
-          .is_warm = shard.Serveable() && shard.IsWarm(),
+          .is_warm = is_member && shard.Serveable() && shard.IsWarm(),
           .is_filled = resharding.is_filled() && shard.IsFillDurable(),
           .is_sealed = resharding.handover().is_sealed(),
           .has_caught_up = environment_.resharder->ReportOf(hosted.info.id).has_caught_up};
@@ -287,6 +292,7 @@ void ClusterLink::SendHeartbeat(std::map<ShardId, ReplicaSummary> summary) {
     request.replicas.push_back(ReportOf(*hosted, previous->second));
     request.replicas.back().unreadable_time_count =
         environment_.unreadable_time_count(hosted->info.id);
+    environment_.hashes->AddHashes(*hosted, &request.replicas.back());
     request.has_resource_alarm |= previous->second.is_stalled;
   }
   for (const ShardLifecycle::Failure& failure : environment_.lifecycle->Failures()) {
@@ -335,6 +341,9 @@ void ClusterLink::OnHeartbeat(const StatusOr<cluster::HeartbeatResponse>& respon
       }
       for (const cluster::LeaderTransfer& transfer : response->transfers) {
         self->environment_.reconciler->TransferLeadership(transfer);
+      }
+      for (const cluster::DivergedReplica& diverged : response->diverged) {
+        self->environment_.lifecycle->FailAsDiverged(diverged);
       }
       return;
     }

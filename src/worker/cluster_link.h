@@ -15,6 +15,7 @@
 #include "cluster/placement_api.h"
 #include "consensus/host.h"
 #include "worker/cluster_time.h"
+#include "worker/hash_reporter.h"
 #include "worker/membership_reconciler.h"
 #include "worker/resharder.h"
 #include "worker/shard_lifecycle.h"
@@ -46,6 +47,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
     std::shared_ptr<MembershipReconciler> reconciler;
     Resharder* resharder = nullptr;
     ClusterTime* time = nullptr;
+    const HashReporter* hashes = nullptr;
     // The next six callbacks are documented in WorkerEnvironment (worker/worker.h).
     std::function<void(const cluster::ClusterMapPtr&)> on_cluster_map_change;
     std::function<std::vector<cluster::Tombstone>()> destroyed_placement_replicas;

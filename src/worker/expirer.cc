@@ -67,7 +67,7 @@ bool Expirer::IsDue(const HostedShard& hosted, const std::optional<Finding>& las
     if (cutoff.time_s < next.time_s && cutoff.index < next.index && !may_have_new) return false;
   }
   const auto group = environment_.host->GetStatus(hosted.group());
-  return group.ok() && group->is_leader && hosted.shard->CheckOwnsRange().ok();
+  return group.ok() && group->is_leader && hosted.CheckOwnsRange().ok();
 }
 
 StatusOr<Expirer::Finding> Expirer::Expire(const HostedShard& hosted,

@@ -168,7 +168,7 @@ Status FileTransfers::Export(const cluster::FileTransferRequest& request,
       return MakeError(Reason::kUnavailable, "the replica was reopened during the export");
     }
     // A sealed shard may lack writes that its successors have acknowledged.
-    VECTRON_RETURN_IF_ERROR(hosted->shard->CheckOwnsRange());
+    VECTRON_RETURN_IF_ERROR(hosted->CheckOwnsRange());
     if (!shard::HasSameVectorFields(*descriptor, *hosted->shard->descriptor())) {
       return MakeError(Reason::kUnavailable, "the shard's vector fields changed during the export");
     }

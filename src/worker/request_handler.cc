@@ -310,7 +310,7 @@ void RequestHandler::Write(cluster::WriteRequest request, Callback<WriteResult> 
   Status status = MakeRetryableIfVectorsChanging(
       ValidateWrite(*(*hosted)->collection, request.op, limits_), **hosted);
   if (status.ok()) status = CheckRange(request.op, **hosted, request.range);
-  if (status.ok()) status = (*hosted)->shard->CheckOwnsRange();
+  if (status.ok()) status = (*hosted)->CheckOwnsRange();
   if (status.ok()) status = CheckPendingFence(request.route.catalog, **hosted);
   if (!status.ok()) return finish(std::move(status));
   StatusOr<Duration> delay = Admit(request.op, **hosted, request.deadline);
@@ -333,7 +333,7 @@ void RequestHandler::Write(cluster::WriteRequest request, Callback<WriteResult> 
 void RequestHandler::WaitForIndexing(const std::shared_ptr<WriteCall>& call, TimePoint wait_end) {
   const HostedShard& hosted = *call->hosted;
   const bool is_feed_behind =
-      hosted.is_resharding && environment_.resharder->ShouldSlowWrites(hosted.info.id);
+      hosted.is_resharding() && environment_.resharder->ShouldSlowWrites(hosted.info.id);
   const Duration wait = environment_.admission->ComputeWait(
       is_feed_behind ? UINT64_MAX : hosted.shard->UnindexedVectorCount(), wait_end);
   if (wait == Duration::zero() || !IsLeader(*call->hosted)) return Schedule(call);
@@ -622,7 +622,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
     return TryRead<Response>(r.read, is_small, [&]() -> StatusOr<Response> {
       // Check again now that all range and fence changes up to the read index are applied.
       VECTRON_RETURN_IF_ERROR(at.shard->CheckRoute(r.route.version));
-      VECTRON_RETURN_IF_ERROR(at.shard->CheckOwnsRange());
+      VECTRON_RETURN_IF_ERROR(at.CheckOwnsRange());
       if (!at.shard->fence().Admits(r.route.catalog)) return FencedError();
       // Validation is deferred to here because it is too slow for a network thread.
       VECTRON_RETURN_IF_ERROR(MakeRetryableIfVectorsChanging(validate(at, r), at));
@@ -964,6 +964,7 @@ void RequestHandler::Verify(cluster::VerifyRequest request, Callback<cluster::Co
         }
         const bool submitted = self->environment_.background->TrySubmit([self, call] {
           StatusOr<cluster::ContentHash> hash = self->RunVerification(*call);
+          self->environment_.hashes->OnVerified(call->hosted->replica, hash.status());
           self->is_verifying_ = false;
           call->responder(std::move(hash));
         });

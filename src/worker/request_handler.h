@@ -17,6 +17,7 @@
 #include "worker/cluster_time.h"
 #include "worker/compactor.h"
 #include "worker/contention_detector.h"
+#include "worker/hash_reporter.h"
 #include "worker/index_threads.h"
 #include "worker/recall_monitor.h"
 #include "worker/request_tracker.h"
@@ -60,6 +61,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
     MemoryLimit* memory = nullptr;  // Null means unlimited.
     Compactor* compactor = nullptr;
     const Resharder* resharder = nullptr;
+    HashReporter* hashes = nullptr;
     AdmissionControl* admission = nullptr;
     IndexThreads* index_threads = nullptr;
     WorkerMetrics* metrics = nullptr;

@@ -117,7 +117,7 @@ bool Resharder::Advance(ShardId id, Source* source) {
   }
   const internal::ReshardingState state = hosted->shard->resharding();
   const shard::ShardDescriptorPtr descriptor = hosted->shard->descriptor();
-  if (state.is_filling() && !hosted->is_resharding && !source->is_proposing) {
+  if (state.is_filling() && hosted->role != ReshardingRole::kTarget && !source->is_proposing) {
     Propose(*hosted, shard::EncodeFeedCommand(EndOfFeeds(state), *descriptor), source);
   }
   const auto& targets = state.handover().targets();
@@ -127,6 +127,7 @@ bool Resharder::Advance(ShardId id, Source* source) {
   for (const Handover::Target& target : targets) source->feeds.try_emplace(ShardId(target.shard()));
 
   Handover next = NextHandover(*hosted, state, *source);
+  if (!next.targets().empty() && hosted->MayHaveLostSeal()) next.set_is_sealed(true);
   if (!source->is_proposing && next.SerializeAsString() != state.handover().SerializeAsString()) {
     Propose(*hosted, shard::EncodeHandoverCommand(std::move(next), *descriptor), source);
   }
@@ -188,7 +189,11 @@ void Resharder::Send(const HostedShard& hosted, const Handover::Target& target, 
   EncodeRange(range, batch.mutable_range());
   if (feed->cursor.has_value() && feed->cursor->phase() != FeedCursor::ENDED) {
     *batch.mutable_from() = *feed->cursor;
-    if (Status read = hosted.shard->ReadFeedBatch(range, &batch); !read.ok()) {
+    Status read = hosted.shard->ReadFeedBatch(range, &batch);
+    if (ReasonOf(read) == Reason::kStaleEpoch && hosted.role == ReshardingRole::kSwitchingSource) {
+      batch.mutable_to();  // An empty cursor is the start of the feed.
+      batch.set_is_sealed(true);
+    } else if (!read.ok()) {
       feed->error = std::move(read);
       feed->not_before = now + kFeedProbePeriod;
       return;

@@ -24,7 +24,9 @@ namespace vectron::worker {
 // the source and the targets, so a leader can fail at any time.
 //
 // After an unsafe recovery or a salvage, a shard can be filling although its sources are gone. Its
-// leader then ends the feeds, so that it serves the points that it has.
+// leader then ends the feeds, so that it serves the points that it has. A source can also have lost
+// its recorded changes when it is too late to abort. It then seals itself at once, and starts its
+// feeds again. The targets keep the points that it no longer has.
 //
 // Thread-safe. The work runs on one thread of its own, with one batch in flight for each feed.
 class Resharder {

@@ -3,16 +3,21 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 #include <memory>
+#include <optional>
+#include <set>
 #include <utility>
+#include <vector>
 
 #include "base/atomic_file.h"
 #include "consensus/salvage.h"
+#include "model/write_op.h"
+#include "shard/apply/command.h"
 #include "shard/recovery/salvage.h"
 #include "storage/files.h"
 #include "storage/quarantine.h"
 #include "worker/membership_reconciler.h"
-#include "worker/replica_directories.h"
 
 namespace vectron::worker {
 namespace {
@@ -63,6 +68,65 @@ bool HasWholeHistory(const consensus::LogStore* log, GroupId group, LogIndex ori
   return entries.lost_count == 0 && entries.last >= applied && entries.last > entries.after;
 }
 
+// Returns the indexes of the feed batches (model/resharding.h) that filled a shard.
+std::set<LogIndex> FindFeedBatches(const consensus::SalvagedEntries& entries) {
+  std::set<LogIndex> indexes;
+  std::map<uint64_t, std::vector<std::string>> cursors;  // By source, in the order of their use.
+  consensus::EntryReader reader(Next(entries.after), entries.block);
+  while (const auto entry = reader.Next()) {
+    internal::ShardCommand command;
+    if (!command.ParseFromArray(entry->data.data(), static_cast<int>(entry->data.size()))) continue;
+    if (command.op_case() != internal::ShardCommand::OP_NOT_SET) break;  // The shard served.
+    if (!command.has_feed()) continue;
+    std::vector<std::string>& used = cursors[command.feed().source()];
+    std::string from = command.feed().from().SerializeAsString();
+    const auto found = std::find(used.begin(), used.end(), from);
+    if (found == used.end()) {
+      used.push_back(std::move(from));
+    } else if (*found != used.back()) {
+      continue;  // A deposed leader's batch, which later ones had overtaken.
+    }
+    indexes.insert(entry->index);
+  }
+  return indexes;
+}
+
+// A filling shard ignores a batch that does not start at its cursor, and rejects writes. So that a
+// lost entry does not take all later ones with it, this makes each batch start and end at the empty
+// cursor of a new store, and the last one end the feeds.
+void BridgeLostBatches(consensus::SalvagedEntries* entries) {
+  const std::set<LogIndex> batches = FindFeedBatches(*entries);
+  std::string block;
+  consensus::EntryReader reader(Next(entries->after), entries->block);
+  while (auto entry = reader.Next()) {
+    std::string data;
+    internal::ShardCommand command;
+    if (batches.contains(entry->index) &&
+        command.ParseFromArray(entry->data.data(), static_cast<int>(entry->data.size()))) {
+      internal::FeedBatch& batch = *command.mutable_feed();
+      batch.clear_from();
+      batch.mutable_to()->Clear();
+      batch.set_source_count(1);
+      if (entry->index == *batches.rbegin())
+        batch.mutable_to()->set_phase(internal::FeedCursor::ENDED);
+      data = command.SerializeAsString();
+      entry->data = data;
+    }
+    consensus::AppendEntry(*entry, &block);
+  }
+  entries->block = std::move(block);
+}
+
+LogIndex OriginOf(const cluster::ShardInfo& shard) {
+  // A log that starts at 0 starts with a membership change, so nothing is lost by skipping that.
+  return std::max(shard.start_index, LogIndex(1));
+}
+
+// Returns the applied index of a store that is rebuilt from `log` alone.
+LogIndex StartOf(const cluster::ShardInfo& shard, const consensus::LogStore* log) {
+  return std::max(OriginOf(shard), consensus::IndexBeforeEntries(log, GroupOf(shard.id)));
+}
+
 // Builds a store in the scratch directory from the best source: the log, the shards that it is
 // about to replace, or the intact part of `dir`. Describes the result in `text`.
 StatusOr<shard::SalvagedShard> RebuildStore(
@@ -78,13 +142,15 @@ StatusOr<shard::SalvagedShard> RebuildStore(
   };
   const std::string empty_dir = options.scratch_dir + "/none";
   const GroupId group = GroupOf(shard.id);
-  // A log that starts at 0 starts with a membership change, so nothing is lost by skipping that.
-  const LogIndex origin = std::max(shard.start_index, LogIndex(1));
-  const LogIndex start = std::max(origin, consensus::IndexBeforeEntries(options.source_log, group));
-  const shard::StoreProgress initial{start, /*is_filling=*/start == shard.start_index};
+  const LogIndex start = StartOf(shard, options.source_log);
+  const bool is_filling =
+      collection.IsTarget(shard.id)
+          ? start == shard.start_index
+          : !FindFeedBatches(consensus::SalvageEntries(options.source_log, group, start)).empty();
+  const shard::StoreProgress initial{start, is_filling};
 
   VECTRON_ASSIGN_OR_RETURN(shard::SalvagedShard store, salvage(dir, initial));
-  if (HasWholeHistory(options.source_log, group, origin, store.progress.applied)) {
+  if (HasWholeHistory(options.source_log, group, OriginOf(shard), store.progress.applied)) {
     *text = "its store is rebuilt from the log";
     return salvage(empty_dir, initial);
   }
@@ -134,12 +200,12 @@ StatusOr<std::string> SalvageReplica(const cluster::CollectionInfo& collection,
   if (damage.ok()) text = "its stored points are intact";
   consensus::SalvagedEntries entries = consensus::SalvageEntries(log, group, store->applied);
   text += "; " + DescribeSalvagedEntries(entries, !is_log_intact);
-  // A filling shard ignores the batches after a lost one, and rejects writes.
   if (store->is_filling && collection.IsTarget(shard.id)) {
     text +=
         "; what it lacks is copied again from the shards that it replaces, but writes since it "
-        "took "
-        "over from them may be LOST";
+        "took over from them may be LOST";
+  } else if (store->is_filling && store->applied == StartOf(shard, log)) {
+    BridgeLostBatches(&entries);
   } else if (store->is_filling && (entries.lost_count > 0 || !is_log_intact)) {
     text +=
         "; the points of the shards that it replaced were only in its log, so those after the "
@@ -157,6 +223,43 @@ StatusOr<std::string> SalvageReplica(const cluster::CollectionInfo& collection,
   VECTRON_RETURN_IF_ERROR(consensus::ReplaceGroupLog(group, replica, DesiredMembers(shard),
                                                      std::move(entries), options.target_log));
   return text;
+}
+
+StatusOr<ReplicaDescription> DescribeReplica(const ReplicaKey& key,
+                                             const ReplicaSalvageOptions& options) {
+  VECTRON_RETURN_IF_ERROR(ClearDirectory(options.scratch_dir));
+  VECTRON_ASSIGN_OR_RETURN(
+      shard::StoreDescription found,
+      shard::DescribeStore(
+          ReplicaDirectories(options.shards_dir).PathOf(key), options.scratch_dir,
+          std::make_shared<storage::SharedResources>(storage::SharedResources::Options())));
+  const GroupId group = GroupOf(key.shard);
+  const consensus::SalvagedEntries entries = consensus::SalvageEntries(
+      options.source_log, group, consensus::IndexBeforeEntries(options.source_log, group));
+  std::optional<std::vector<VectorConfig>> changed_vectors;
+  consensus::EntryReader reader(Next(entries.after), entries.block);
+  while (const auto entry = reader.Next()) {
+    StatusOr<shard::Command> command = shard::DecodeCommand(entry->data);
+    if (!command.ok()) continue;
+    if (found.descriptor == nullptr) found.descriptor = command->header.descriptor;
+    if (command->fence.has_value() && command->fence->version() > found.fence_version) {
+      found.fence_version = command->fence->version();
+      changed_vectors = command->desired_vectors;
+    }
+    if (command->op.has_value()) command->feed_writes.push_back(*std::move(command->op));
+    for (const WriteOp& op : command->feed_writes) found.has_tenants |= !TenantsOf(op).empty();
+  }
+  if (found.descriptor == nullptr) return Corruption("its descriptor is lost");
+  const shard::ShardDescriptor& descriptor = *found.descriptor;
+  ReplicaDescription description{
+      descriptor.range, descriptor.version, {}, found.has_tenants, found.fence_version};
+  for (size_t i = 0; i < descriptor.vectors.size(); ++i) {
+    if (!descriptor.field_states.empty() && descriptor.field_states[i].is_vacant) continue;
+    VectorConfig& vector = description.vectors.emplace_back(descriptor.vectors[i]);
+    if (shard::IsOrphaned(vector)) vector.added_version = 0;
+  }
+  if (changed_vectors.has_value()) description.vectors = *std::move(changed_vectors);
+  return description;
 }
 
 }  // namespace vectron::worker

@@ -1,11 +1,14 @@
 #pragma once
 
+#include <cstdint>
 #include <string>
+#include <vector>
 
 #include "base/error.h"
 #include "base/ids.h"
 #include "cluster/placement_api.h"
 #include "consensus/log/log_store.h"
+#include "worker/replica_directories.h"
 
 namespace vectron::worker {
 
@@ -27,5 +30,18 @@ struct ReplicaSalvageOptions {
 StatusOr<std::string> SalvageReplica(const cluster::CollectionInfo& collection,
                                      const cluster::ShardInfo& shard, ReplicaId replica,
                                      const ReplicaSalvageOptions& options);
+
+// What a replica's own files tell about its shard and its collection.
+struct ReplicaDescription {
+  HashRange range;
+  uint64_t range_version = 0;
+  std::vector<VectorConfig> vectors;
+  bool is_multitenant = false;
+  uint64_t fence_version = 0;
+};
+// Reads the intact parts of the replica's store and of `options.source_log`, and changes neither.
+// Returns CORRUPTION if neither has the shard's descriptor.
+StatusOr<ReplicaDescription> DescribeReplica(const ReplicaKey& key,
+                                             const ReplicaSalvageOptions& options);
 
 }  // namespace vectron::worker

@@ -45,6 +45,13 @@ bool IsPermanent(const Status& status) {
   return reason == Reason::kCorruption || reason == Reason::kIncompatibleFormat;
 }
 
+ReshardingRole RoleOf(const cluster::CollectionInfo& collection, ShardId shard) {
+  if (collection.IsTarget(shard)) return ReshardingRole::kTarget;
+  if (!collection.IsSource(shard)) return ReshardingRole::kNone;
+  return collection.resharding->is_switching ? ReshardingRole::kSwitchingSource
+                                             : ReshardingRole::kSource;
+}
+
 std::string NameOf(const ReplicaKey& key) {
   return fmt::format("replica {} of shard {}", key.replica.value(), key.shard.value());
 }
@@ -139,15 +146,10 @@ void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
         shard::DeclaredIndexes{config->vectors, collection.payload_schema, config->is_multitenant});
     for (const cluster::ShardInfo* shard : collection.AllShards()) {
       const cluster::ShardInfo& info = *shard;
-      const bool is_resharding = collection.IsSource(info.id) || collection.IsTarget(info.id);
       // A dropped collection must leave no files, so only replicas of existing shards are kept.
       for (auto it = entries_.lower_bound({info.id, ReplicaId()});
            it != entries_.end() && it->first.shard == info.id; ++it) {
         it->second.is_shard_in_map = true;
-        for (const cluster::ShardReplica& other : info.replicas) {
-          it->second.predates_recovery |=
-              other.recovered_from != ReplicaId() && it->first.replica < other.replica;
-        }
       }
       for (const cluster::ShardReplica& replica : info.Copies()) {
         if (replica.node != options_.node) continue;
@@ -157,7 +159,7 @@ void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
                          config,
                          replica.recovered_from,
                          indexes,
-                         is_resharding,
+                         RoleOf(collection, info.id),
                          collection.attributes.policies.expiry()};
         if (replica.recovered_from == ReplicaId()) continue;
         const auto old = entries_.find({info.id, replica.recovered_from});
@@ -178,6 +180,10 @@ void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
     if (!has_log && !entries_.contains(key)) continue;
     Entry& entry = entries_[key];
     entry.is_tombstoned = true;
+    entry.is_kept =
+        tombstone.kept_for != CollectionId() &&
+        std::any_of(map.collections.begin(), map.collections.end(),
+                    [&](const auto& named) { return named.second.id == tombstone.kept_for; });
     entry.exists = true;
   }
 }
@@ -247,7 +253,7 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
     const DesiredState& desired = *entry->desired;
     hosted->shard->Declare(*desired.indexes);
     if (hosted->info != desired.info || *hosted->collection != *desired.collection ||
-        hosted->expiry != desired.expiry || hosted->is_resharding != desired.is_resharding) {
+        hosted->expiry != desired.expiry || hosted->role != desired.role) {
       environment_.table->Put(desired.Host(hosted->replica, hosted->shard));
     }
     return;
@@ -434,6 +440,22 @@ void ShardLifecycle::Fail(ShardId shard, const Status& error) {
   });
 }
 
+void ShardLifecycle::FailAsDiverged(const cluster::DivergedReplica& diverged) {
+  HostedShardPtr hosted;
+  {
+    MutexLock lock(mutex_);
+    hosted = environment_.table->Find(diverged.shard);
+    if (hosted == nullptr || hosted->replica != diverged.replica) return;
+    entries_.at({diverged.shard, diverged.replica}).has_diverged = true;
+  }
+  const Status error =
+      Corruption(fmt::format("shard {}: this replica's data differs from the majority's at log "
+                             "index {}",
+                             diverged.shard.value(), diverged.index.value()));
+  hosted->shard->MarkCorrupt(error);  // It must not send snapshots either.
+  Fail(diverged.shard, error);
+}
+
 void ShardLifecycle::KeepWitnessFromLeading(const ReplicaKey& key) {
   const StatusOr<consensus::GroupStatus> group = environment_.host->GetStatus(GroupOf(key.shard));
   if (!group.ok() || group->self != key.replica) return;
@@ -484,11 +506,9 @@ void ShardLifecycle::Destroy(const ReplicaKey& key) {
 
 void ShardLifecycle::DeleteFiles(const ReplicaKey& key) {
   bool in_use = false;
-  Status failure;
   {
     MutexLock lock(mutex_);
     in_use = IsInUse(key);
-    if (const Entry& entry = entries_.at(key); entry.is_shard_in_map) failure = entry.failure;
   }
   // No lock is needed: nothing else touches the files of a shard that is being destroyed.
   Status status;
@@ -498,7 +518,7 @@ void ShardLifecycle::DeleteFiles(const ReplicaKey& key) {
       VECTRON_LOG_WARN("worker: not deleting {}: it belongs to another cluster",
                        directories_.PathOf(key));
     } else {
-      status = RemoveDirectory(key, failure);
+      status = RemoveDirectory(key);
     }
   }
   if (!status.ok()) VECTRON_LOG_WARN("worker: deleting {}: {}", NameOf(key), status.ToString());
@@ -513,22 +533,82 @@ void ShardLifecycle::DeleteFiles(const ReplicaKey& key) {
   Submit([this, key] { DeleteLog(key); });
 }
 
-Status ShardLifecycle::RemoveDirectory(const ReplicaKey& key, const Status& failure) const {
-  if (options_.quarantine_dir.empty() || failure.ok()) return directories_.Remove(key);
-  bool may_be_newest = false;
+Status ShardLifecycle::RemoveDirectory(const ReplicaKey& key) const {
+  if (options_.quarantine_dir.empty() || !directories_.Exists(key)) return directories_.Remove(key);
+  const storage::Quarantine quarantine(options_.quarantine_dir);
+  Status failure;
+  bool may_be_best = false;
   {
     MutexLock lock(mutex_);
-    may_be_newest = entries_.at(key).predates_recovery;
+    const Entry& entry = entries_.at(key);
+    if (entry.is_shard_in_map) failure = entry.failure;
+    may_be_best = entry.is_kept || (entry.has_diverged && entry.is_shard_in_map);
+  }
+  if (may_be_best) {
+    Status applied = ApplyRestOfLog(key);
+    // The log is deleted next, so wait for as long as a later attempt can work.
+    const Reason reason = ReasonOf(applied);
+    if (reason == Reason::kShuttingDown || reason == Reason::kDiskFull ||
+        reason == Reason::kMemoryFull || reason == Reason::kOverloaded) {
+      return applied;
+    }
+    if (!applied.ok()) {
+      VECTRON_LOG_WARN("worker: the files of {} may lack its last writes: {}", NameOf(key),
+                       applied.ToString());
+    }
+    return quarantine.Keep(
+        directories_.PathOf(key),
+        Corruption("it may have points that the shard lacks, which `vectron export --data-dir` can "
+                   "read from there"));
   }
   // A replica that failed only because its log is gone has nothing wrong with its own files.
   const bool is_damaged =
       (ReasonOf(failure) == Reason::kCorruption || storage::IsDiskFault(failure)) &&
       environment_.host->HasLog(GroupOf(key.shard));
   // If the group has all writes, the files must not take the space that a new replica needs.
-  if (may_be_newest || (is_damaged && directories_.HasSpaceForTwoCopies(key))) {
-    return storage::Quarantine(options_.quarantine_dir).Keep(directories_.PathOf(key), failure);
-  }
+  if (is_damaged && directories_.HasSpaceForTwoCopies(key))
+    return quarantine.Keep(directories_.PathOf(key), failure);
   return directories_.Remove(key);
+}
+
+// An unsafe recovery commits the whole log, and cuts the replica off from its former group.
+Status ShardLifecycle::ApplyRestOfLog(const ReplicaKey& key) const {
+  constexpr ReplicaId kUnusedReplicaId{uint64_t{1} << 62};
+  consensus::Host& host = *environment_.host;
+  const GroupId id = GroupOf(key.shard);
+  if (!host.HasLog(id)) return OkStatus();
+  shard::ShardOptions options;
+  options.shard = key.shard;
+  options.dir = directories_.PathOf(key);
+  options.is_joining = options.must_exist = true;
+  VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<shard::Shard> shard,
+                           shard::Shard::Open(options, environment_.shard));
+  consensus::GroupOptions group;
+  group.group = id;
+  group.self = kUnusedReplicaId;
+  group.recovered_from = key.replica;
+  VECTRON_RETURN_IF_ERROR(host.StartGroup(group, shard));
+  Status status = AwaitEndOfLog(id);
+  status.Update(host.StopGroup(id));
+  status.Update(shard->Close());
+  return status;
+}
+
+Status ShardLifecycle::AwaitEndOfLog(GroupId id) const {
+  constexpr std::chrono::seconds kStallTimeout{30};
+  Runtime& runtime = *environment_.shard.runtime;
+  LogIndex applied;
+  for (Deadline deadline = runtime.Now() + kStallTimeout; runtime.Now() < deadline;) {
+    VECTRON_ASSIGN_OR_RETURN(const consensus::GroupStatus group, environment_.host->GetStatus(id));
+    VECTRON_RETURN_IF_ERROR(group.health);
+    if (group.last_index != LogIndex() && group.applied >= group.last_index) return OkStatus();
+    if (std::exchange(applied, group.applied) != group.applied)
+      deadline = runtime.Now() + kStallTimeout;
+    runtime.SleepFor(kInUseRetryDelay);
+    MutexLock lock(mutex_);
+    if (stopping_) return MakeError(Reason::kShuttingDown, "the worker is shutting down");
+  }
+  return MakeError(Reason::kOverloaded, "its log cannot be applied now");
 }
 
 void ShardLifecycle::DeleteLog(const ReplicaKey& key) {

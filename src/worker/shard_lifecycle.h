@@ -34,6 +34,7 @@ namespace vectron::worker {
 // forgotten the votes it cast and the entries it acknowledged. The failure is reported to the
 // placement driver (ReplicaReport::failure), which replaces the replica. So is any other failure
 // that reopening the replica does not resolve. The files of a replaced replica are quarantined.
+// So are those of a replica that an unsafe recovery has removed.
 //
 // Unsafe recovery restores a shard that has permanently lost its quorum. One surviving replica is
 // converted into the recovered replica, which has a new id and the same data, and is the only
@@ -92,6 +93,8 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   // corrupt shard stays failed until it is replaced or the node restarts, and meanwhile votes as a
   // witness if it can (WitnessFallback). After other errors, the shard is reopened.
   void Fail(ShardId shard, const Status& error);
+  // Fails the replica as corrupt, if it is serving.
+  void FailAsDiverged(const cluster::DivergedReplica& diverged);
 
   // Returns the error for a request to a shard that is not in the table.
   Status NotServingError(ShardId shard) const;
@@ -142,13 +145,13 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     std::shared_ptr<const CollectionConfig> collection;
     ReplicaId recovered_from = {};
     std::shared_ptr<const shard::DeclaredIndexes> indexes = nullptr;
-    bool is_resharding = false;
+    ReshardingRole role = ReshardingRole::kNone;
     model::Expiry expiry = {};
 
     HostedShardPtr Host(ReplicaId replica, std::shared_ptr<shard::Shard> shard) const {
       shard->Declare(*indexes);
       return std::make_shared<const HostedShard>(
-          HostedShard{info, replica, collection, std::move(shard), is_resharding, expiry});
+          HostedShard{info, replica, collection, std::move(shard), role, expiry});
     }
   };
   struct Entry {
@@ -156,7 +159,8 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     bool exists = false;  // The replica may have data on disk or in the log.
     bool is_tombstoned = false;
     bool is_shard_in_map = false;
-    bool predates_recovery = false;  // An unsafe recovery has continued from another replica.
+    bool is_kept = false;  // See cluster::Tombstone::kept_for.
+    bool has_diverged = false;
     bool logged_unassigned = false;  // The replica's absence from the map has been logged.
     std::optional<DesiredState> desired;
     ReplicaId recovered_id;  // The replica that takes over its data in an unsafe recovery, or 0.
@@ -206,8 +210,12 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   void Destroy(const ReplicaKey& key);
   // Deletes the directory once the shard is no longer in use.
   void DeleteFiles(const ReplicaKey& key);
-  // Quarantines or deletes the directory. `failure` is OK if its files are of no interest.
-  Status RemoveDirectory(const ReplicaKey& key, const Status& failure) const;
+  // Quarantines or deletes the directory.
+  Status RemoveDirectory(const ReplicaKey& key) const;
+  // Applies a removed replica's whole log, and flushes its store, which is then readable alone.
+  Status ApplyRestOfLog(const ReplicaKey& key) const;
+  // Blocks until the group has applied its whole log. Returns OVERLOADED if it makes no progress.
+  Status AwaitEndOfLog(GroupId id) const;
   void DeleteLog(const ReplicaKey& key);
   // Returns true if a request still holds a shard that was removed from the table.
   bool IsInUse(const ReplicaKey& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

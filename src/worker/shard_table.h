@@ -2,6 +2,8 @@
 
 #include <absl/container/flat_hash_map.h>
 
+#include <algorithm>
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <utility>
@@ -16,6 +18,9 @@
 
 namespace vectron::worker {
 
+// The part that the cluster map gives a shard in a resharding (model/resharding.h).
+enum class ReshardingRole : uint8_t { kNone, kTarget, kSource, kSwitchingSource };
+
 // A shard replica that is serving on this node, with its metadata from one version of the cluster
 // map (the cluster's collections, shards and replica locations). Immutable: when that metadata
 // changes, a new HostedShard replaces the old one. A running request keeps its HostedShard alive.
@@ -25,10 +30,26 @@ struct HostedShard {
   ReplicaId replica;
   std::shared_ptr<const CollectionConfig> collection;
   std::shared_ptr<shard::Shard> shard;
-  bool is_resharding = false;  // The cluster map lists it as a source or a target.
+  ReshardingRole role = ReshardingRole::kNone;
   model::Expiry expiry = {};
 
   GroupId group() const { return GroupOf(info.id); }
+  bool is_resharding() const { return role != ReshardingRole::kNone; }
+  // Whether this is a source that may have lost its seal in a salvage or an unsafe recovery, so
+  // that its targets may be serving already.
+  bool MayHaveLostSeal() const {
+    if (role != ReshardingRole::kSwitchingSource) return false;
+    return shard->resharding().feed_start() == 0 ||
+           std::any_of(info.replicas.begin(), info.replicas.end(),
+                       [](const auto& voter) { return voter.recovered_from != ReplicaId(); });
+  }
+  // Like Shard::CheckOwnsRange, but also returns UNAVAILABLE until such a source is sealed again.
+  Status CheckOwnsRange() const {
+    const bool may_have_lost_seal = MayHaveLostSeal();  // Read first, because a seal can end it.
+    VECTRON_RETURN_IF_ERROR(shard->CheckOwnsRange());
+    if (!may_have_lost_seal) return OkStatus();
+    return MakeError(Reason::kUnavailable, "the shard is being split or merged");
+  }
   // Returns true while a vector field is being added or removed, that is, while the cluster map and
   // the shard list different vector fields.
   bool IsChangingVectorFields() const {

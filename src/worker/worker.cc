@@ -17,6 +17,7 @@
 #include "worker/compactor.h"
 #include "worker/expirer.h"
 #include "worker/file_transfers.h"
+#include "worker/hash_reporter.h"
 #include "worker/index_threads.h"
 #include "worker/membership_reconciler.h"
 #include "worker/recall_monitor.h"
@@ -122,6 +123,7 @@ class WorkerImpl final : public Worker {
       std::make_shared<shard::PageCache>(options_.page_cache_bytes);
   ShardTable table_;
   ClusterTime time_{environment_.runtime, options_.saved_time};
+  HashReporter hashes_{environment_.runtime, environment_.host, &table_};
   Compactor compactor_;
   Scrubber scrubber_;
   ThreadPool background_;  // Runs flushes, checkpoints and scrubs.
@@ -212,7 +214,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
       ClusterLink::Options{IdentityOf(options), options.heartbeat_interval, options.poll_interval},
       ClusterLink::Environment{
           environment.runtime, environment.host, environment.placement, &timers_, &table_,
-          lifecycle_, reconciler_, &resharder_, &time_, environment.on_cluster_map_change,
+          lifecycle_, reconciler_, &resharder_, &time_, &hashes_, environment.on_cluster_map_change,
           environment.destroyed_placement_replicas, environment.failed_placement_replica,
           environment.generation, environment.on_generation_acknowledged,
           environment.saved_time_revision, [this] { return IsFull(); },
@@ -231,6 +233,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
   handler.memory = environment.memory;
   handler.compactor = &compactor_;
   handler.resharder = &resharder_;
+  handler.hashes = &hashes_;
   handler.admission = admission_.get();
   handler.index_threads = &index_threads_;
   handler.metrics = &metrics_;
@@ -353,6 +356,7 @@ void WorkerImpl::MaintainShards() {
     if (!error.ok()) lifecycle_->Fail(hosted->info.id, error);
   }
   compactor_.Tick();
+  hashes_.Tick();
   metrics_.Update(
       {table_, *lifecycle_, executor_, *admission_, scrubber_, *environment_.host, *resources_});
 }

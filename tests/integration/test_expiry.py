@@ -150,11 +150,32 @@ def test_wrong_clock_at_startup_deletes_nothing(server, restart_with_clock):
 
     command = "admin resume-expiry --time-has-passed"
     assert command in server.client("admin", "status").stdout
+    wait_until(lambda: server.metric("vectron_placement_expiry_paused") == 1, "the metric")
     server.client(*command.split())
     server.kill9()
     server.start()
     wait_until(lambda: ids(client) == {3}, "expiry to resume")
     assert not advice(server)
+
+
+def test_restore_elsewhere_does_not_count_a_clock_correction(
+    make_server, restart_with_clock, tmp_path
+):
+    flag = f"--backup-target=shared={tmp_path}/backups"
+    old, new = make_server(flag, name="old"), make_server(flag, name="new")
+    restart_with_clock(old, -10 * DAY)
+    client = create(old, ttl_seconds=5 * DAY)
+    put(client, {1: {}})
+    restart_with_clock(old, 0)
+    old.client("admin", "resume-expiry")
+    put(client, {2: {}, 3: {}})
+    client.result("POST", "/backups?wait=true&target=shared", {"name": "corrected"})
+
+    client = Caller(new.start(), None)
+    job = client.result("POST", "/backups/corrected/restore?wait=true&target=shared", {})
+    assert "a slow clock was corrected" in job["warnings"][0]
+    await_expiry_run(new)
+    assert ids(client) == {1, 2, 3}
 
 
 def test_rule_that_deletes_most_points_needs_confirmation(server):

@@ -62,6 +62,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has failed replicas."
           runbook: docs/operations/runbooks/08-corruption.md
+      - alert: VectronReplicasDiffer
+        expr: vectron_placement_shards_diverged{job="vectron"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The replicas of {{ $value }} shards differ, and no majority agrees."
+          runbook: docs/operations/runbooks/08-corruption.md
       - alert: VectronCorruptFile
         expr: increase(vectron_scrub_failures_total{job="vectron"}[1h]) > 0
         labels: {severity: warning}

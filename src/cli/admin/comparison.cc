@@ -3,7 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <chrono>
 
+#include "base/runtime.h"
 #include "cli/admin/status_line.h"
 #include "cli/json_output.h"
 #include "cli/table.h"
@@ -60,6 +62,45 @@ size_t CountWithOutcome(const std::vector<ShardComparison>& shards, Outcome outc
   }));
 }
 
+// Returns the nodes whose compared replicas have failed or are gone, if the shard has a leader that
+// can replace them.
+std::vector<uint64_t> RebuiltNodesOf(const ShardComparison& shard,
+                                     const v1::ClusterStatusResponse& status) {
+  std::vector<uint64_t> nodes;
+  for (const v1::GroupStatus& group : status.groups()) {
+    if (group.shard_id() != shard.shard || !group.has_leader_node_id()) continue;
+    for (const VerifiedReplica& compared : shard.response.replicas()) {
+      const auto is_serving = [&](const v1::GroupStatus::Replica& replica) {
+        return replica.replica_id() == compared.replica_id() && replica.failure().empty();
+      };
+      if (std::none_of(group.replicas().begin(), group.replicas().end(), is_serving) &&
+          std::none_of(group.read_replicas().begin(), group.read_replicas().end(), is_serving)) {
+        nodes.push_back(compared.node_id());
+      }
+    }
+  }
+  return nodes;
+}
+
+// The placement driver needs a few heartbeats to learn the hashes and act on them.
+void AwaitRepairs(const AdminOptions& options, Client* client,
+                  std::vector<ShardComparison>* shards) {
+  constexpr int kPollCount = 20;
+  constexpr std::chrono::milliseconds kPollPeriod{500};
+  const auto is_open = [](const ShardComparison& shard) {
+    return OutcomeOf(shard.response) == Outcome::kDifferent && shard.rebuilt_nodes.empty() &&
+           shard.response.replicas_size() > 1;
+  };
+  for (int i = 0; i < kPollCount && std::any_of(shards->begin(), shards->end(), is_open); ++i) {
+    SystemRuntime().SleepFor(kPollPeriod);
+    const StatusOr<v1::ClusterStatusResponse> status = FetchStatus(options, client);
+    if (!status.ok()) return;
+    for (ShardComparison& shard : *shards) {
+      if (is_open(shard)) shard.rebuilt_nodes = RebuiltNodesOf(shard, *status);
+    }
+  }
+}
+
 }  // namespace
 
 Status CompareReplicas(const AdminOptions& options, const std::string& collection, uint64_t shard) {
@@ -103,6 +144,7 @@ Status CompareReplicas(const AdminOptions& options, const std::string& collectio
   std::erase_if(shards, [](const auto& compared) {
     return compared.response.replicas().empty() && compared.failure.empty();
   });
+  AwaitRepairs(short_timeout_options, &client, &shards);
   fmt::print("{}", options.json ? ComparisonJson(shards) : ComparisonText(shards));
   return ComparisonStatus(shards);
 }
@@ -127,6 +169,17 @@ std::string ComparisonText(const std::vector<ShardComparison>& shards) {
                                 replica.node_id(), replica.failure());
       }
     }
+    for (const uint64_t node : shard.rebuilt_nodes) {
+      failures += fmt::format(
+          "shard {} of '{}': the replica on node {} has stopped serving, and is being rebuilt\n",
+          shard.shard, shard.collection, node);
+    }
+    if (OutcomeOf(shard.response) == Outcome::kDifferent && shard.rebuilt_nodes.empty()) {
+      failures += fmt::format(
+          "shard {} of '{}': no replica is being rebuilt, because that needs a majority that "
+          "agrees; see `vectron admin status`\n",
+          shard.shard, shard.collection);
+    }
   }
   return table.Render() + failures;
 }
@@ -141,6 +194,9 @@ std::string ComparisonJson(const std::vector<ShardComparison>& shards) {
     json.Key("log_index").Value(shard.response.log_index());
     json.Key("equal").Value(shard.response.equal());
     if (!shard.failure.empty()) json.Key("failure").Value(shard.failure);
+    json.Key("rebuilt_node_ids").Begin('[');
+    for (const uint64_t node : shard.rebuilt_nodes) json.Value(node);
+    json.End(']');
     json.Key("replicas").Begin('[');
     for (const VerifiedReplica& replica : shard.response.replicas()) {
       json.Begin('{');

@@ -22,6 +22,12 @@ void WriteReport(const ReplicaReport& report, peer::ReplicaReport* out) {
   out->set_fence_version(report.fence_version);
   out->mutable_hash_quantiles()->Add(report.hash_quantiles.begin(), report.hash_quantiles.end());
   out->set_unreadable_time_count(report.unreadable_time_count);
+  for (const ReplicaHash& hash : report.hashes) {
+    peer::ReplicaHash* message = out->add_hashes();
+    message->set_index(hash.index.value());
+    message->set_value(hash.value);
+  }
+  out->set_has_failed_verification(report.has_failed_verification);
   out->set_is_warm(report.is_warm);
   out->set_is_filled(report.is_filled);
   out->set_is_sealed(report.is_sealed);
@@ -43,6 +49,9 @@ Status ReadReport(const peer::ReplicaReport& in, ReplicaReport* out) {
   out->fence_version = in.fence_version();
   out->hash_quantiles.assign(in.hash_quantiles().begin(), in.hash_quantiles().end());
   out->unreadable_time_count = in.unreadable_time_count();
+  for (const peer::ReplicaHash& hash : in.hashes())
+    out->hashes.push_back({LogIndex(hash.index()), hash.value()});
+  out->has_failed_verification = in.has_failed_verification();
   out->is_warm = in.is_warm();
   out->is_filled = in.is_filled();
   out->is_sealed = in.is_sealed();
@@ -279,6 +288,12 @@ void ToProto(const HeartbeatResponse& response, peer::HeartbeatResponse* out) {
     message->set_term(transfer.term.value());
     message->set_to(transfer.to.value());
   }
+  for (const DivergedReplica& diverged : response.diverged) {
+    peer::HeartbeatResponse::DivergedReplica* message = out->add_diverged();
+    message->set_shard(diverged.shard.value());
+    message->set_replica(diverged.replica.value());
+    message->set_index(diverged.index.value());
+  }
 }
 
 Status FromProto(const peer::HeartbeatResponse& in, HeartbeatResponse* out) {
@@ -288,6 +303,10 @@ Status FromProto(const peer::HeartbeatResponse& in, HeartbeatResponse* out) {
   for (const peer::HeartbeatResponse::LeaderTransfer& transfer : in.transfers()) {
     out->transfers.push_back(
         {ShardId(transfer.shard()), Term(transfer.term()), ReplicaId(transfer.to())});
+  }
+  for (const peer::HeartbeatResponse::DivergedReplica& diverged : in.diverged()) {
+    out->diverged.push_back(
+        {ShardId(diverged.shard()), ReplicaId(diverged.replica()), LogIndex(diverged.index())});
   }
   return OkStatus();
 }

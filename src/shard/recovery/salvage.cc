@@ -234,4 +234,21 @@ StatusOr<SalvagedShard> SalvageShard(const std::string& dir, const std::string& 
   return salvaged;
 }
 
+StatusOr<StoreDescription> DescribeStore(
+    const std::string& dir, const std::string& scratch,
+    const std::shared_ptr<storage::SharedResources>& resources) {
+  VECTRON_ASSIGN_OR_RETURN(
+      const Store::Remains remains,
+      Store::ReadRemains(SalvageStoreOptions(FindState(dir) + "/store", nullptr),
+                         scratch + "/entries", resources));
+  StoreDescription description{remains.descriptor,
+                               remains.state.value_or(StoreState()).fence.version()};
+  VECTRON_RETURN_IF_ERROR(
+      remains.database->ForEach(Store::kPoints, [&](std::string_view key, const auto&) {
+        description.has_tenants |= PointId::FromKey(key).value_or(PointId()).has_tenant();
+        return OkStatus();
+      }));
+  return description;
+}
+
 }  // namespace vectron::shard

@@ -46,4 +46,15 @@ StatusOr<SalvagedShard> SalvageShard(const std::string& dir, const std::string& 
                                      const StoreProgress& initial,
                                      const std::shared_ptr<storage::SharedResources>& resources);
 
+struct StoreDescription {
+  ShardDescriptorPtr descriptor;  // Null if it is lost.
+  uint64_t fence_version = 0;
+  bool has_tenants = false;
+};
+
+// Reads what is intact of the store. Damage is not an error.
+StatusOr<StoreDescription> DescribeStore(
+    const std::string& dir, const std::string& scratch,
+    const std::shared_ptr<storage::SharedResources>& resources);
+
 }  // namespace vectron::shard
