@@ -177,7 +177,7 @@ def _dial(name):
         return connection
 
 
-def _is_served(path):
+def is_served(path):
     """Whether a server has locked the directory."""
     try:
         with open(os.path.join(path, "LOCK"), "rb") as lock:
@@ -192,7 +192,7 @@ def _check_standalone(path):
     identity = pathlib.Path(path, "identity")  # src/server/membership/identity.cc
     content = identity.read_bytes() if identity.is_file() else b""
     nodes = re.findall(rb"\nlast-seen ", content) or re.findall(rb"\ninitial-member ", content)
-    if len(nodes) > 1 and not _is_served(path):
+    if len(nodes) > 1 and not is_served(path):
         raise EmbeddedError(
             f"cannot open {path}: it belongs to a cluster of {len(nodes)} nodes, and embedded mode "
             "runs only one. Start the nodes with `vectron serve`. You can then open this "
@@ -208,7 +208,7 @@ def _check_owner(path):
     """
     with contextlib.suppress(FileNotFoundError):
         owner = os.stat(os.path.join(path, "LOCK")).st_uid
-        if owner == os.geteuid() or _is_served(path):
+        if owner == os.geteuid() or is_served(path):
             return
         # Some network and removable file systems give every new file the same owner.
         with tempfile.TemporaryFile(dir=path) as probe:

@@ -114,6 +114,24 @@ def test_shards_of_a_split_are_salvaged(make_cluster, salvage, tmp_path):
     assert not found and "an unknown number are LOST" in report
 
 
+def test_entries_after_a_lost_batch_of_a_split_are_salvaged(make_cluster, salvage):
+    (node,) = make_cluster(1).nodes
+    create(node, shard_number=2)
+    write(node)
+    node.client("admin", "reshard", collection="c", shards=1)
+    write(node, [POINT_COUNT])
+    node.kill9()
+    for path in node.data_dir.glob("shards/*/state-*"):
+        shutil.rmtree(path)
+    log = files_of_kind(node.data_dir, "log")[0]
+    data = bytearray(log.read_bytes())
+    data[-100_000] ^= 1  # The log ends with the points of two sources, of 150 KB each.
+    log.write_bytes(data)
+    assert "are LOST, starting at entry" in salvage(node).stdout
+    found = read(node.start())
+    assert POINT_COUNT in found and len(found) < POINT_COUNT
+
+
 def test_interrupted_split_finishes_after_a_salvage(make_cluster, salvage):
     (node,) = make_cluster(1).nodes
     create(node, shard_number=1)
@@ -169,7 +187,7 @@ def test_damaged_voter_is_salvaged_only_without_a_read_replica(
 
 
 def test_lost_shard_is_replaced_and_its_points_can_come_back(
-    make_cluster, salvage, binary, tmp_path, monkeypatch
+    make_cluster, binary, tmp_path, monkeypatch
 ):
     cluster = make_cluster(1)
     (first,) = cluster.nodes
@@ -184,13 +202,65 @@ def test_lost_shard_is_replaced_and_its_points_can_come_back(
 
     second.spawn()
     assert second.wait_exit() != 0  # It was removed.
-    assert salvage(second, "--abandon-peers").returncode == 0
     monkeypatch.setenv("VECTRON_BINARY", str(binary))
     assert export(tmp_path / "export", "--data-dir", second.data_dir) == (
         set(range(POINT_COUNT)) - kept
     )
     write(first)
     assert read(first) == set(range(POINT_COUNT))
+
+
+def test_replica_that_returns_after_a_recovery_keeps_its_writes(
+    make_cluster, binary, tmp_path, monkeypatch
+):
+    cluster = make_cluster(1)
+    (first,) = cluster.nodes
+    second, third = (cluster.add(args=["--roles=worker,gateway"]) for _ in range(2))
+    create(first, shard_number=1, replication_factor=3)
+    write(first, [0])
+    cluster.check_replicas()
+    first.kill9()
+    write(second)
+    second.kill9()
+    third.kill9()
+    assert recover_shard(first.start())[1].returncode == 0
+    assert read(first) == {0}
+
+    second.start()
+    (kept,) = wait_until(lambda: list(second.data_dir.glob("quarantine/*-shard-*")), "quarantine")
+    monkeypatch.setenv("VECTRON_BINARY", str(binary))
+    assert export(tmp_path / "export", "--data-dir", kept) == set(range(POINT_COUNT))
+
+
+@pytest.mark.parametrize(
+    ("node_count", "lost", "is_flushed"),
+    [
+        (3, [], False),
+        (3, ["placement", "map", "identity*", "raft"], True),
+        (1, ["placement", "map", "raft"], True),
+    ],
+)
+def test_export_reads_a_stopped_node(
+    make_cluster, binary, tmp_path, monkeypatch, node_count, lost, is_flushed
+):
+    cluster = make_cluster(node_count)
+    node = cluster.nodes[0]
+    create(node, shard_number=2)
+    write(node)
+    cluster.check_replicas()
+    for each in cluster.nodes:
+        each.stop() if is_flushed else each.kill9()
+    for path in (path for pattern in lost for path in list(node.data_dir.glob(pattern))):
+        shutil.rmtree(path) if path.is_dir() else path.unlink()
+
+    def contents():
+        paths = (path for name in ("shards", "raft") for path in (node.data_dir / name).rglob("*"))
+        return {path: hash(path.read_bytes()) for path in paths if path.suffix in (".sst", ".log")}
+
+    before = contents()
+    monkeypatch.setenv("VECTRON_BINARY", str(binary))
+    assert export(tmp_path / "export", "--data-dir", node.data_dir) == set(range(POINT_COUNT))
+    assert contents() == before and not any(tmp_path.glob("vectron-rescue-*"))
 
 
 @pytest.mark.parametrize("is_offline", [False, True])

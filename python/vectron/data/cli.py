@@ -59,7 +59,8 @@ def _add_command(commands, name, description):
         "--data-dir",
         metavar="DIR",
         type=pathlib.Path,
-        help="use the embedded server of this directory, as vectron.open does",
+        help="use the embedded server of this directory, as vectron.open does; export also reads "
+        "a stopped node of a cluster, a damaged directory, and a quarantined replica",
     )
     target.add_argument(
         "--url",

@@ -63,6 +63,7 @@ class _Target(contextlib.ExitStack):
     def __init__(self, args):
         super().__init__()
         self._args = args
+        self._names = {}  # The server's names of collections, where they differ from the user's.
         self._retrier = Retrier(args.retry_seconds)
         self.callback(self._retrier.cancel)
 
@@ -81,7 +82,7 @@ class _Target(contextlib.ExitStack):
 
     def collection(self, name):
         grpc = self._grpc
-        return Collection(self.rest, grpc, name)
+        return Collection(self.rest, grpc, self._names.get(name, name))
 
     @functools.cached_property
     def _grpc(self):
@@ -96,11 +97,21 @@ class _Target(contextlib.ExitStack):
         if args.data_dir is None:
             return endpoint, args.grpc
         from vectron import embedded
+        from vectron.data import rescue
 
         if args.command == "export" and not args.data_dir.is_dir():
             raise TransferError(f"{args.data_dir} is not a directory")
         try:
-            server = self.enter_context(embedded.connect(args.data_dir, api_key=endpoint.api_key))
+            if args.command == "export":
+                server, self._names[args.collection] = self.enter_context(
+                    rescue.connect(
+                        args.data_dir, args.collection, args.directory.parent, endpoint.api_key
+                    )
+                )
+            else:
+                server = self.enter_context(
+                    embedded.connect(args.data_dir, api_key=endpoint.api_key)
+                )
         except embedded.EmbeddedError as error:
             raise TransferError(str(error)) from None
         return Endpoint(server.url, server.api_key), server.grpc_address
