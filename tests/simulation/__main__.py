@@ -15,7 +15,10 @@ def main():
     parser.add_argument("--build", type=pathlib.Path, default="build/release")
     parser.add_argument("--traces", type=pathlib.Path, default="build/simulation")
     parser.add_argument("--jobs", type=int, default=1)
+    parser.add_argument("--only", choices=runner.SCENARIOS, help="skip the seeds of other kinds")
     args = parser.parse_args()
+    if args.only:
+        args.seeds = runner.seeds_of(args.only, args.seeds)
     if not args.seeds:
         parser.error("the range of seeds is empty")
 
@@ -39,7 +42,7 @@ def main():
     counts = {name: sum(name in r.marks for r in results) for name in runner.coverage_marks()}
     print("seeds that reached each mark:", ", ".join(f"{k} {v}" for k, v in counts.items()))
     missed = [name for name, count in counts.items() if count == 0]
-    if missed and len(results) >= MARKS_SEED_COUNT_MIN:
+    if missed and not args.only and len(results) >= MARKS_SEED_COUNT_MIN:
         print(f"FAILED: no seed reached {', '.join(missed)}")
         return 1
     return 1 if failed else 0

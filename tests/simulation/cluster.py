@@ -10,8 +10,11 @@ from simulation.world import SECOND, Failure
 
 HTTP_PORT, GRPC_PORT, INTERNAL_PORT = 6333, 6334, 6335
 REQUEST_TIMEOUT_S = 4
+JOB_TIMEOUT_S = 60  # of a backup or a restore
 RESTART_DELAY = SECOND
 OLD_RELEASE_FLAG = "--cluster-version-max=1"
+DATA_DIR_FLAG = "--data-dir=/proc/self/cwd/data"  # The path is the same in every run.
+OFFLINE_MEMORY_BYTES = 1 << 30
 
 Response = collections.namedtuple("Response", "status body begin end")  # status None: no response
 
@@ -22,18 +25,32 @@ class Node(Machine):
     def __init__(self, cluster, name):
         super().__init__(cluster.network, name, cluster.directory, cluster.environment)
         self.arguments = []
+        self.exit_log = None  # the output of its last process, if that exited by itself
         self.may_exit = False  # whether a fault is a reason for the server to give up
         self._binary = cluster.binary
         self._memory_flag = f"--memory-limit-bytes={cluster.memory_limit_bytes}"
         self._stop_count = 0
+        self._log = None
 
     def serve(self):
         ports = {"http": HTTP_PORT, "grpc": GRPC_PORT, "internal": INTERNAL_PORT}
         listen = [f"--{name}-listen={self.ip}:{port}" for name, port in ports.items()]
-        # The path of the data directory is the same in every run.
-        fixed = ["--data-dir=/proc/self/cwd/data", "--insecure", self._memory_flag]
+        fixed = [DATA_DIR_FLAG, "--insecure", self._memory_flag]
         if not self.process and not self._stop_count:
             self.start([self._binary, "serve", *listen, *fixed, *self.arguments], self._on_exit)
+            self._log, self.exit_log = self.process.log, None
+
+    def run_offline(self, *arguments):
+        """Runs `vectron` on this stopped node's data directory. Returns its exit code and output."""
+        codes = []
+        self.world.log(self.name, " ".join(["vectron", *arguments]))
+        self.start([self._binary, *arguments, DATA_DIR_FLAG], codes.append)
+        self.process.limit_memory(OFFLINE_MEMORY_BYTES)
+        log = self.process.log
+        self.world.wait_until(f"`vectron {arguments[0]} {arguments[1]}` to exit", lambda: codes)
+        if codes[0] < 0:
+            raise Failure(f"`vectron {' '.join(arguments)}` died of signal {-codes[0]}")
+        return codes[0], log.text
 
     def terminate(self):
         self.process.signal(signal.SIGTERM)
@@ -57,6 +74,7 @@ class Node(Machine):
         was_stopped = self._stop_count and code in (0, -signal.SIGTERM, 128 + signal.SIGTERM)
         if not was_stopped and (code <= 0 or not self.may_exit):
             raise Failure(f"{self.name} exited with code {code}")
+        self.exit_log = None if was_stopped else self._log.text
         self.world.at(self.world.now + RESTART_DELAY, self.serve)
 
 
@@ -120,10 +138,13 @@ class Cluster:
         """Sends a REST request on a new connection."""
         begin, end, status, result = self.world.now, _HttpEnd(), None, None
         timeout_s = self.world.rng.choice([1, 1, REQUEST_TIMEOUT_S])
+        timeout = f"?timeout={timeout_s}"
+        if path.endswith("?wait=true"):
+            timeout, timeout_s = "", JOB_TIMEOUT_S
         content = b"" if body is None else json.dumps(body, separators=(",", ":")).encode()
         if self.network.connect(end, node, HTTP_PORT):
             end.output.send(
-                f"{method} {path}?timeout={timeout_s} HTTP/1.1\r\nHost: {node.ip}\r\n"
+                f"{method} {path}{timeout} HTTP/1.1\r\nHost: {node.ip}\r\n"
                 "Connection: close\r\nContent-Type: application/json\r\n"
                 f"Content-Length: {len(content)}\r\n\r\n".encode()
                 + content
@@ -147,7 +168,7 @@ class Cluster:
         response = self.request(self.any_node(), "GET", "/cluster/status")
         return response.body["result"] if response.status == 200 else None
 
-    def admin(self, *arguments, timeout_s=REQUEST_TIMEOUT_S):
+    def admin(self, *arguments, timeout_s=REQUEST_TIMEOUT_S, node=None):
         """Runs `vectron admin` on an operator's machine. Returns its exit code and output."""
         if not self._idle_operators:
             name = f"admin-{len(self.network.machines)}"
@@ -155,7 +176,8 @@ class Cluster:
                 Machine(self.network, name, self.directory, self.environment)
             )
         operator, codes = self._idle_operators.pop(), []
-        arguments = ["admin", *map(str, arguments), f"--server={self.any_node().ip}:{GRPC_PORT}"]
+        server = f"--server={(node or self.any_node()).ip}:{GRPC_PORT}"
+        arguments = ["admin", *map(str, arguments), server]
         self.world.log(operator.name, " ".join(["vectron", *arguments]))
         operator.start([self.binary, *arguments, f"--timeout={timeout_s}"], codes.append)
         log = operator.process.log

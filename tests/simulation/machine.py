@@ -6,6 +6,7 @@ import fcntl
 import ipaddress
 import os
 import re
+import resource
 import select
 import socket
 import struct
@@ -202,6 +203,9 @@ class Process:
 
     def signal(self, number):
         self._child.send_signal(number)
+
+    def limit_memory(self, size):
+        resource.prlimit(self._child.pid, resource.RLIMIT_DATA, (size, size))
 
     @contextlib.contextmanager
     def paused(self):

@@ -15,13 +15,16 @@ import tempfile
 import time
 import traceback
 
-from simulation import clocks, scenario
+from simulation import clocks, recovery, scenario
 from simulation.cluster import Cluster
 from simulation.world import SECOND, Failure, World
 
 ADDR_NO_RANDOMIZE = 0x40000
 SOURCE = pathlib.Path(__file__).resolve().parents[2] / "src"
-CLOCK_SEED_PERIOD = 8  # Seeds that are a multiple of this run clocks.py.
+# What a seed runs, by its remainder. Those of the other remainders run scenario.py.
+SEED_PERIOD = 8
+SCENARIOS = {"clocks": (0, clocks), "recovery": (4, recovery)}
+DIVERGENCE_LOG = "data differs from the majority's"
 
 # `failure` is a message, and `trace_path` is set if the trace was written. `marks` are the coverage
 # marks that the run reached.
@@ -33,6 +36,11 @@ Result = collections.namedtuple(
 def parse_seeds(text):
     first, _, last = text.partition("-")
     return range(int(first), int(last or first) + 1)
+
+
+def seeds_of(name, seeds):
+    """Returns those of `seeds` that run the scenario `name`, a key of SCENARIOS."""
+    return [seed for seed in seeds if seed % SEED_PERIOD == SCENARIOS[name][0]]
 
 
 def coverage_marks():
@@ -72,19 +80,27 @@ def _start_worker(cores):
     signal.signal(signal.SIGINT, signal.SIG_IGN)
 
 
+def _check_no_divergence(trace):
+    """The cluster repairs a replica that differs, but only a disk that lies excuses one."""
+    for line in itertools.takewhile(lambda line: "lies_about" not in line, trace):
+        if DIVERGENCE_LOG in line:
+            raise Failure(line)
+
+
 def _run_seed(build, scratch, traces, keeps_trace, planted_bug, seed):
     world, start, failure, trace_path = World(seed), time.monotonic(), None, None
     with tempfile.TemporaryDirectory(dir=scratch) as directory:
         arguments = (world, pathlib.Path(directory), build, planted_bug)
-        if seed % CLOCK_SEED_PERIOD == 0:
-            cluster = Cluster(*arguments, clocks.NODE_COUNTS)
-            run = functools.partial(clocks.run, cluster)
+        if module := dict(SCENARIOS.values()).get(seed % SEED_PERIOD):
+            cluster = Cluster(*arguments, module.NODE_COUNTS)
+            run = functools.partial(module.run, cluster)
         else:
             cluster = Cluster(*arguments)
             run = functools.partial(scenario.run, cluster, build / "tests/check_history")
         node_count = len(cluster.nodes)
         try:
             world.run(run)
+            _check_no_divergence(world.trace)
         except Failure as error:
             failure = str(error)
         except Exception:  # often a response that the clients did not expect
