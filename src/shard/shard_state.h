@@ -83,6 +83,7 @@ class ShardState {
   std::optional<StateHash> HashAt(LogIndex marker_index) const;
   std::vector<StateHash> RecordedHashes() const;
   void RecordHashes(std::span<const StateHash> hashes);
+  StateHash LastRecordedHash() const;  // Has index 0 if there is none.
   // The log index at which the target of a resharding got its last feed, or 0 if that was before
   // Open or is yet to come.
   LogIndex filled_at() const { return LogIndex(filled_at_.load()); }
