@@ -663,9 +663,16 @@ bool Shard::CheckOnStore(ShardState& state, TimePoint now) {
   return false;
 }
 
-StateHash Shard::LastMarkerHash() const { return state()->LastRecordedHash(); }
+StateHash Shard::LastMarkerHash() const {
+  const std::shared_ptr<ShardState> current = loaded_state();
+  return current != nullptr ? current->LastRecordedHash() : StateHash();
+}
 
-void Shard::MarkCorrupt(const Status& corruption) { state()->MarkCorrupt(corruption); }
+void Shard::MarkCorrupt(const Status& corruption) {
+  // A store that fails to open is reported anyway.
+  if (const auto current = Load(Residency::kStoreOpen); current.ok())
+    (*current)->MarkCorrupt(corruption);
+}
 
 StatusOr<StateHash> Shard::Verify(LogIndex marker_index,
                                   const std::function<Status()>& check_cancelled) const {

@@ -280,6 +280,8 @@ bool ShardLoader::HasWork(const Current& loaded) {
   const ShardState& state = *loaded.state;
   if (!state.CheckServeable(*state.view()).ok() || !state.database().BackgroundError().ok())
     return true;
+  // The current view is the only one that loading brings back.
+  if (state.pinned_views.HasOlderThan(state.view()->applied())) return true;
   if (!loaded.has_indexes()) return loaded.has_changes;
   return HasWorkForIndexer(state) || StatsOf(state).unindexed_vector_count > 0;
 }

@@ -137,7 +137,7 @@ Status QueryExecutor::PlanNode(QueryNode* node) {
   }
   if (const auto* rerank = std::get_if<RerankQuery>(&tree.query)) {
     node->formula_fields = SelectPaths(rerank->fields);
-    reads_records_inline_ = true;
+    reads_records_inline_ = true;  // The model may take longer than a view is kept.
   }
   if (auto* formula = std::get_if<FormulaQuery>(&node->tree->query)) {
     AddTextIndexOptions(payload_schema_, &formula->formula);

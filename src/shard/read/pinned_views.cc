@@ -31,6 +31,11 @@ ReadViewPtr PinnedViews::Find(LogIndex index) const {
   return found == leases_.end() ? nullptr : found->second.view;
 }
 
+bool PinnedViews::HasOlderThan(LogIndex index) const {
+  MutexLock lock(mutex_);
+  return !leases_.empty() && leases_.begin()->first < index;
+}
+
 void PinnedViews::DropExpired(TimePoint now) {
   DropIf([now](const Lease& lease) { return lease.end <= now; });
 }

@@ -26,6 +26,8 @@ class PinnedViews {
   void Pin(ReadViewPtr view, ViewLease lease, TimePoint now);
   // Returns null if no view with this log index is pinned.
   ReadViewPtr Find(LogIndex index) const;
+  // Whether a view from before this log index is pinned.
+  bool HasOlderThan(LogIndex index) const;
 
   void DropExpired(TimePoint now);
   void DropUpTo(LogIndex index);

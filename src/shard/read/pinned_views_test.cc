@@ -106,7 +106,7 @@ TEST_F(PinnedViewsTest, ViewIsKeptUntilItsLeaseEnds) {
   const LogIndex short_view = PinAndWrite(ViewLease::kShort);
   const LogIndex long_view = PinAndWrite(ViewLease::kLong);
   EXPECT_TRUE(IsReadable(short_view));
-  PinnedViews& views = shard_->state()->pinned_views;
+  PinnedViews& views = shard_->loaded_state()->pinned_views;
   views.DropExpired(SystemRuntime().Now() + PinnedViews::kShortLease);
   EXPECT_FALSE(IsReadable(short_view));
   EXPECT_TRUE(IsReadable(long_view));
@@ -148,7 +148,7 @@ TEST_F(PinnedViewsTest, ViewKeepsNeitherAReplacedStateNorAClosedShardOpen) {
   Start();
   WritePoints(0, 10);
   const LogIndex replaced = PinAndWrite(ViewLease::kLong);
-  const std::weak_ptr<ShardState> old_state = shard_->state();
+  const std::weak_ptr<ShardState> old_state = shard_->loaded_state();
   ASSERT_TRUE(shard_->SaveSnapshot(dir_.Join("snapshot")).ok());
   ASSERT_EQ(shard_->RestoreSnapshot(dir_.Join("snapshot")), OkStatus());
   EXPECT_FALSE(IsReadable(replaced));

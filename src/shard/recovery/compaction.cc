@@ -121,8 +121,8 @@ Status Compaction::PurgeStore(Duration view_wait_max) {
   storage::Database& database = state_->database();
   // A read that is still running may pin its view at any time, so this is called repeatedly.
   const auto drop_overdue_views = [this, index = state_->view()->applied(),
-                                   deadline = runtime_.Now() + view_wait_max] {
-    if (runtime_.Now() >= deadline) state_->pinned_views.DropUpTo(index);
+                                   deadline = runtime().Now() + view_wait_max] {
+    if (runtime().Now() >= deadline) state_->pinned_views.DropUpTo(index);
   };
   VECTRON_RETURN_IF_ERROR(WaitUntil([&]() -> StatusOr<bool> {
     drop_overdue_views();
@@ -180,15 +180,15 @@ Status Compaction::Commit() {
   return state_->database().Flush();
 }
 
+Runtime& Compaction::runtime() const { return *state_->indexes.context().environment.runtime; }
+
 Status Compaction::CheckActive() const {
   if (state_->indexes.context().is_closing)
     return MakeError(Reason::kUnavailable, "the replica restored a snapshot during the compaction");
   return *cancelled_ ? MakeError(Reason::kCancelled, "the compaction was cancelled") : OkStatus();
 }
 
-void Compaction::Pause() const {
-  state_->indexes.context().environment.runtime->SleepFor(kCompactionPollPeriod);
-}
+void Compaction::Pause() const { runtime().SleepFor(kCompactionPollPeriod); }
 
 Status Compaction::WaitUntil(const std::function<StatusOr<bool>()>& condition) {
   while (true) {

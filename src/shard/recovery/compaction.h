@@ -49,6 +49,7 @@ class Compaction {
   Status PurgeStore(Duration view_wait_max);
   // Removes those from `old_index_files_` that are gone or still belong to an index.
   Status ForgetDeletedIndexFiles();
+  Runtime& runtime() const;
   Status CheckActive() const;
   Status WaitUntil(const std::function<StatusOr<bool>()>& condition);
   void Pause() const;
