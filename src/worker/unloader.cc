@@ -115,7 +115,7 @@ std::vector<Unloader::Candidate> Unloader::ListCandidates() const {
       TimePoint& latest = used_at[hosted->collection->name];
       latest = std::max(latest, usage.used_at);
     }
-    if (usage.residency != shard::Residency::kUnloaded && !hosted->is_resharding)
+    if (usage.residency != shard::Residency::kUnloaded && !hosted->is_resharding())
       candidates.push_back({hosted, usage});
   }
   for (Candidate& candidate : candidates) {
