@@ -14,8 +14,7 @@ namespace {
 
 Task<CollectionDetails> ReadCollectionDetails(Gateway* gateway, std::string name,
                                               Deadline deadline) {
-  // Limit the number of counted fields, because each count makes the shards keep that field's index
-  // in memory (see PayloadIndexes).
+  // Limit the number of counted fields, because each count reads postings on every shard.
   constexpr size_t kCountedFieldsMax = 32;
   // A count request waits until the payload index is built. If more than this many payloads are
   // still unindexed, skip the counts, so that clients polling the indexing progress do not wait.

@@ -213,6 +213,18 @@ uint64_t QueueCostOf(const WriteOp& op, const Tenants& tenants) {
   return (BytesOf(op) + CountIds(op) * kMemoryBytesPerWrittenPoint) / tenants.size();
 }
 
+bool IsCountOfAll(const cluster::CountRequest& request) {
+  return request.filter.empty() && !request.expired_by.has_value() && request.read.tenant.empty() &&
+         request.read.view_lease == ViewLease::kNone && !request.read.view_index.has_value();
+}
+
+// Needs no view, so collection info does not load an idle shard.
+StatusOr<cluster::CountResponse> CountAll(const shard::Shard& shard) {
+  VECTRON_RETURN_IF_ERROR(shard.CorruptionStatus());
+  const ShardStats stats = shard.Stats();
+  return cluster::CountResponse{.seen_index = stats.applied, .stats = stats};
+}
+
 // Sets Record::has_string_key in a read's response.
 template <typename Response>
 Status MarkStringKeys(shard::ShardReader& reader, Response* response) {
@@ -626,6 +638,9 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
       if (!at.shard->fence().Admits(r.route.catalog)) return FencedError();
       // Validation is deferred to here because it is too slow for a network thread.
       VECTRON_RETURN_IF_ERROR(MakeRetryableIfVectorsChanging(validate(at, r), at));
+      if constexpr (std::is_same_v<Request, cluster::CountRequest>) {
+        if (IsCountOfAll(r)) return CountAll(*at.shard);
+      }
       Response response;
       const auto read = [&](shard::ShardReader& reader) -> Status {
         VECTRON_ASSIGN_OR_RETURN(response, execute(at, r, reader));

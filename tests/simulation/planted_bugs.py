@@ -116,7 +116,7 @@ BUGS = {
         ),
     ],
     "read_sealed_shard": [
-        unless_bug("shard/shard.cc", "view->state.resharding.handover().is_sealed()"),
+        unless_bug("shard/shard.cc", "stored.resharding.handover().is_sealed()"),
     ],
     "serve_after_first_source": [
         Edit("shard/apply/change_feed.cc", "batch.source_count()", "(BUG ? 1 : OLD)"),
@@ -166,11 +166,8 @@ BUGS = {
         ),
     ],
     "fetch_hits_after_batch": [
-        Edit(
-            "gateway/query/query_executor.cc",
-            "it->second->version > first_read_index_.value()",
-            "(!BUG && OLD)",
-        ),
+        Edit("gateway/query/query_executor.h", "options_.views == nullptr", "!BUG && OLD"),
+        Edit("gateway/gateway.cc", "!IsEnabled(kPinnedViews,", "BUG || OLD"),
     ],
     "expire_rewritten_point": [
         Edit("worker/expirer.cc", "read_index.value()}", "BUG ? 0 : OLD"),

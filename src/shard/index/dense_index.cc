@@ -189,7 +189,7 @@ CheckpointPolicy::IndexCounts DenseIndex::Counts() const {
 
 bool DenseIndex::IsSaveDue(SaveRule rule) {
   if (!is_current) return false;
-  if (rule == SaveRule::kErase) return true;
+  if (rule == SaveRule::kErase) return !saved().files.empty();
   if (rule != SaveRule::kIfDue) return policy_.IsWorthwhile(Counts());
   reservation_.SetIndexBytes(memory_bytes());
   return reservation_.NeedsCheckpoint() ||
