@@ -120,6 +120,13 @@ def traced(binary, tmp_path_factory):
         wait_idle(server)
         # Builds the payload index.
         server.call("POST", f"{COLLECTION}/points/count?timeout=600", {"filter": area_filter(0)})
+        # A search starts to fill the cache of vectors.
+        send(server, [search(make_points(range(1))[0]["vector"])])
+        vector_bytes = 4 * DIMENSION * POINT_COUNT
+        wait_until(
+            lambda: server.metric("vectron_memory_cached_bytes") >= vector_bytes, "the cache", 600
+        )
+        wait_idle(server)
         callgrind.start(server.pid)
         yield server, callgrind
         server.kill9()
