@@ -13,8 +13,6 @@ inline constexpr size_t kPayloadDepthMax = 256;
 inline constexpr size_t kMemoryBytesPerWrittenPoint = 512;
 // Per payload key to delete. A nested key such as "a.b" counts once for each path component.
 inline constexpr size_t kMemoryBytesPerDeletedKey = 512;
-// Per term (dimension of a sparse vector) that the index does not contain yet.
-inline constexpr size_t kMemoryBytesPerSparseTerm = 192;
 
 // Per-request limits, checked by the gateway and again by the worker. An error identifies the
 // exceeded limit. See collection.h for limits on collection settings and point.h for limits on ids.
