@@ -1,8 +1,6 @@
 #include "index/postings/number_set.h"
 
 #include <algorithm>
-#include <bit>
-#include <functional>
 #include <utility>
 
 #include "base/check.h"
@@ -11,53 +9,48 @@ namespace vectron::index {
 
 namespace {
 
-// Sorts values that are not in order, and removes duplicates.
-void SortUnique(std::vector<uint32_t>* values) {
-  const auto [min, max] = std::minmax_element(values->begin(), values->end());
-  const uint32_t first = *min;
-  const size_t word_count = (*max - first) / 64 + 1;
-  // Unless the values are sparse, setting their bits and reading them back is the faster sort.
-  constexpr size_t kWordsPerValueMax = 16;
-  if (word_count > values->size() * kWordsPerValueMax) {
-    std::sort(values->begin(), values->end());
-    values->erase(std::unique(values->begin(), values->end()), values->end());
-    return;
+// Sets the bits in containers for all values from `min` to `max`, and shrinks those that have few.
+Roaring MakeDenseBitmap(const std::vector<uint32_t>& values, uint32_t min, uint32_t max) {
+  const uint32_t first_key = min >> 16;
+  std::vector<bitset_container_t*> bitsets((max >> 16) - first_key + 1);
+  for (bitset_container_t*& bitset : bitsets) {
+    bitset = bitset_container_create();
+    VECTRON_CHECK(bitset != nullptr);
   }
-  std::vector<uint64_t> words(word_count);
-  for (const uint32_t value : *values)
-    words[(value - first) / 64] |= uint64_t{1} << ((value - first) % 64);
-  size_t count = 0;
-  for (size_t i = 0; i < word_count; ++i) {
-    for (uint64_t bits = words[i]; bits != 0; bits &= bits - 1)
-      (*values)[count++] = first + static_cast<uint32_t>(64 * i + std::countr_zero(bits));
+  for (const uint32_t value : values)
+    bitsets[(value >> 16) - first_key]->array[(value & 0xffff) / 64] |= uint64_t{1} << (value % 64);
+  Roaring bitmap;
+  roaring_array_t* const containers = &bitmap.roaring.high_low_container;
+  auto key = static_cast<uint16_t>(first_key);
+  for (bitset_container_t* const bitset : bitsets) {
+    bitset->cardinality = bitset_container_compute_cardinality(bitset);
+    if (bitset->cardinality > DEFAULT_MAX_SIZE) {
+      ra_append(containers, key, bitset, BITSET_CONTAINER_TYPE_CODE);
+    } else {
+      if (bitset->cardinality > 0)
+        ra_append(containers, key, array_container_from_bitset(bitset), ARRAY_CONTAINER_TYPE_CODE);
+      bitset_container_free(bitset);
+    }
+    ++key;
   }
-  values->resize(count);
+  return bitmap;
 }
 
 }  // namespace
 
-// Fills whole containers, which is several times as fast as Roaring's addMany.
 Roaring MakeBitmap(std::vector<uint32_t> values) {
-  if (std::adjacent_find(values.begin(), values.end(), std::greater_equal<>()) != values.end())
-    SortUnique(&values);
-  Roaring bitmap;
-  for (auto begin = values.begin(); begin != values.end();) {
-    const auto end = std::upper_bound(begin, values.end(), *begin | 0xffff);
-    const auto count = static_cast<int32_t>(end - begin);
-    array_container_t* const array = array_container_create_given_capacity(count);
-    VECTRON_CHECK(array != nullptr);
-    std::transform(begin, end, array->array, [](uint32_t v) { return static_cast<uint16_t>(v); });
-    array->cardinality = count;
-    void* container = array;
-    if (count > DEFAULT_MAX_SIZE) {
-      container = bitset_container_from_array(array);
-      array_container_free(array);
-    }
-    ra_append(&bitmap.roaring.high_low_container, static_cast<uint16_t>(*begin >> 16), container,
-              count > DEFAULT_MAX_SIZE ? BITSET_CONTAINER_TYPE_CODE : ARRAY_CONTAINER_TYPE_CODE);
-    begin = end;
+  // With this many values for each container, setting their bits is faster than sorting them.
+  constexpr size_t kDenseCountMin = 128;
+  uint32_t min = UINT32_MAX;
+  uint32_t max = 0;
+  for (const uint32_t value : values) {
+    min = std::min(min, value);
+    max = std::max(max, value);
   }
-  return bitmap;
+  if (!values.empty() && values.size() / kDenseCountMin > (max >> 16) - (min >> 16))
+    return MakeDenseBitmap(values, min, max);
+  if (!std::is_sorted(values.begin(), values.end())) std::sort(values.begin(), values.end());
+  return {values.size(), values.data()};
 }
 
 NumberSet::NumberSet(uint32_t range, Roaring lows) {

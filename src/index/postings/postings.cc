@@ -45,6 +45,16 @@ Status Postings::CollectTerms(std::span<const std::string> terms, NumberSet* num
   return CollectFromSegments(add, numbers);
 }
 
+Status Postings::Collect(const TermRange& range, NumberSet* numbers) const {
+  const auto add = [&](TermCursor& cursor, Roaring* bitmap, std::vector<uint32_t>* lows) {
+    for (cursor.Seek(range.begin); cursor.valid() && range.EndsAfter(cursor.term());) {
+      if (!ChargeWork(cursor.AddListsBefore(range.end, bitmap, lows))) return CheckBudget();
+    }
+    return OkStatus();
+  };
+  return CollectFromSegments(add, numbers);
+}
+
 Status Postings::CollectIf(const TermRange& range,
                            absl::FunctionRef<bool(std::string_view term)> accepts,
                            NumberSet* numbers) const {

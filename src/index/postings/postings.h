@@ -51,10 +51,7 @@ class Postings {
   // Returns the term's lists, oldest first. They must not outlive this object.
   StatusOr<std::vector<SegmentList>> Find(std::string_view term) const;
   // Adds the numbers of the terms in `range` to `numbers`.
-  Status Collect(const TermRange& range, NumberSet* numbers) const {
-    return CollectIf(
-        range, [](std::string_view) { return true; }, numbers);
-  }
+  Status Collect(const TermRange& range, NumberSet* numbers) const;
   Status CollectTerms(std::span<const std::string> terms, NumberSet* numbers) const;
   Status CollectIf(const TermRange& range, absl::FunctionRef<bool(std::string_view term)> accepts,
                    NumberSet* numbers) const;

@@ -192,10 +192,26 @@ void TermCursor::Seek(std::string_view term) {
   if (!valid() || page_number_ != first) Load(first);
   if (!valid()) return;
   position_ = 0;
-  for (size_t end = count_ - 1; position_ < end;) {
-    const size_t middle = (position_ + end) / 2;
-    Part(2 * middle) < term ? position_ = middle + 1 : end = middle;
+  position_ = std::min(LowerBound(term), count_ - 1);
+}
+
+size_t TermCursor::LowerBound(std::string_view term) const {
+  size_t first = position_;
+  for (size_t end = count_; first < end;) {
+    const size_t middle = (first + end) / 2;
+    Part(2 * middle) < term ? first = middle + 1 : end = middle;
   }
+  return first;
+}
+
+size_t TermCursor::AddListsBefore(std::string_view end, Roaring* bitmap,
+                                  std::vector<uint32_t>* lows) {
+  const size_t last = (end.empty() ? count_ : LowerBound(end)) - 1;
+  for (size_t i = position_; i <= last; ++i) PostingList(Part(2 * i + 1)).AddTo(bitmap, lows);
+  const auto bytes = static_cast<size_t>(Part(2 * last + 1).end() - term().begin());
+  position_ = last;
+  Next();
+  return bytes;
 }
 
 void TermCursor::SeekBefore(std::string_view term) {

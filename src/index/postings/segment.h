@@ -104,6 +104,9 @@ class TermCursor {
     if (++position_ == count_) Load(page_number_ + 1);
   }
   void Previous();
+  // Calls PostingList::AddTo for this term, which must be less than `end`, and for the next such
+  // terms of its page, and moves past them. An empty `end` means no limit. Returns the bytes read.
+  size_t AddListsBefore(std::string_view end, Roaring* bitmap, std::vector<uint32_t>* lows);
 
   bool valid() const { return page_ != nullptr; }
   const Status& status() const { return status_; }
@@ -119,6 +122,8 @@ class TermCursor {
     const auto end = LoadUnaligned<uint32_t>(offsets_ + (i + 1) * sizeof(uint32_t));
     return {page_->data() + begin, end - begin};
   }
+  // Returns the first position from the current one on whose term is not less than `term`.
+  size_t LowerBound(std::string_view term) const;
   // Moves to the first term of the page, if it exists.
   void Load(size_t page_number);
 
