@@ -164,6 +164,26 @@ def test_typos_are_tolerated_on_request_and_exact_matches_rank_first(make):
     assert db.scores({"query": "hollower", "typos": True})[1] > 5 * before
 
 
+def test_a_correction_in_one_field_ranks_below_exact_matches_in_another(make):
+    pages = [{"title": "Page", "body": f"the server handles item {n}"} for n in range(30)]
+    db = make([*pages, {"title": "Sever ties", "body": "soup"}], fields=("title", "body"))
+    assert db.ids("server", fields={"title": 1, "body": 1}, typos=True).index(30) == 30
+
+
+def test_a_phrase_needs_no_accents_and_inch_marks_start_none(make):
+    spanish = SCORING | {"stemmer": {"type": "snowball", "language": "spanish"}}
+    db = make(["la información personal", 'un monitor de 27"'], schema=spanish)
+    assert db.ids('"informacion personal"') == db.ids('"informaciones personales"') == [0]
+    assert db.ids('monitor de 27" o 32"') == [1]
+
+
+def test_deleted_words_do_not_hide_the_completions_of_a_prefix(make):
+    texts = [f"inv{n:04}" for n in range(1100)] + ["invoice"] + ["other"] * 9000
+    db = make(texts, shard_number=1)
+    db.call("POST", "/points/delete", {"points": list(range(1100))})
+    assert db.ids("inv*") == [1100]
+
+
 def test_a_text_query_fuses_rescores_groups_and_highlights(make):
     db = make(
         [

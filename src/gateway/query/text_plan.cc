@@ -39,9 +39,10 @@ uint32_t TyposAllowedIn(std::string_view word) {
 std::vector<std::string_view> QuotedPhrases(std::string_view text) {
   std::vector<std::string_view> phrases;
   const char* begin = nullptr;
-  while (!text.empty()) {
+  for (int32_t c = 0; !text.empty();) {
     const char* const at = text.data();
-    const int32_t c = ConsumeCodePoint(&text);
+    const int32_t previous = std::exchange(c, ConsumeCodePoint(&text));
+    if (begin == nullptr && previous >= '0' && previous <= '9') continue;  // As in 27" monitor.
     if (c != '"' && c != U'“' && c != U'”' && c != U'„') continue;
     if (begin != nullptr) phrases.emplace_back(begin, at);
     begin = begin == nullptr ? text.data() : nullptr;
@@ -218,12 +219,16 @@ void TextPlan::Expand(const AggregationResult& result, const TextAnalyzer& analy
   }
 }
 
-bool TextPlan::Occurs(const Word& word) const {
-  return std::any_of(fields_.begin(), fields_.end(), [&](const Field& field) {
-    return std::any_of(field.words.begin(), field.words.end(), [&](const Word& other) {
-      return other.place == word.place && field.CountOf(other.term) > 0;
-    });
-  });
+std::optional<double> TextPlan::LeastExactWeight(const Word& word) const {
+  std::optional<double> least;
+  for (const Field& field : fields_) {
+    for (const Word& other : field.words) {
+      if (other.place != word.place || field.CountOf(other.term) == 0) continue;
+      const double weight = field.weight * field.Idf(field.CountOf(other.term));
+      least = std::min(least.value_or(weight), weight);
+    }
+  }
+  return least;
 }
 
 // The terms for one word share the IDF of the most frequent one, as in Lucene's BlendedTermQuery. A
@@ -245,7 +250,8 @@ std::vector<std::pair<std::string, double>> TextPlan::WeighExpansions(const Fiel
   });
   const bool is_prefix = word.pattern->edits_max == 0;
   best.resize(std::min(best.size(), is_prefix ? kPrefixTermsMax : kCorrectionsMax));
-  const bool occurs = Occurs(word);
+  const std::optional<double> exact = LeastExactWeight(word);
+  const bool occurs = exact.has_value();
   const uint64_t top_count = std::max(best.front().count, field.CountOf(word.term));
   std::vector<std::pair<std::string, double>> weights;
   for (const Expansion& expansion : best) {
@@ -253,6 +259,7 @@ std::vector<std::pair<std::string, double>> TextPlan::WeighExpansions(const Fiel
     if (is_prefix) {
       if (occurs) weight *= kCompletionWeight;
     } else if (occurs || expansion.edits > best.front().edits) {
+      if (occurs) weight = std::min(weight, word.weight * *exact / field.weight);
       weight *= kLesserCorrectionsWeight / static_cast<double>(best.size());
     }
     weights.emplace_back(expansion.term, weight);

@@ -63,8 +63,8 @@ class TextPlan {
   static Status AnalyzeWords(const TextQuery& query, Field* field);
   static void Expand(const AggregationResult& result, const TextAnalyzer& analyzer, Word* word);
   Status RequirePhrases(std::string_view text);
-  // Whether the word occurs in any field as it was typed.
-  bool Occurs(const Word& word) const;
+  // The least weight of the word among the fields that have it as it was typed, if any does.
+  std::optional<double> LeastExactWeight(const Word& word) const;
   std::vector<std::pair<std::string, double>> WeighExpansions(const Field& field,
                                                               const Word& word) const;
 

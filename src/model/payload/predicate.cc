@@ -151,6 +151,36 @@ std::string HugeIntegersToFloats(std::string_view json) {
   return out;
 }
 
+// A stemmer may need the accents that folding removes, so either form can show that words are
+// equal.
+struct PhraseWord {
+  bool operator==(const PhraseWord& other) const {
+    return stem == other.stem || (!spelling.empty() && spelling == other.spelling);
+  }
+
+  std::string stem;
+  std::string spelling;
+};
+
+std::vector<PhraseWord> PhraseWords(const TextAnalyzer& analyzer, std::string_view text) {
+  std::vector<PhraseWord> words;
+  analyzer.ForEachTerm(text, TextAnalyzer::Role::kPhrase, [&](const TextAnalyzer::Term& term) {
+    words.push_back({std::string(term.text), std::string(term.spelling)});
+  });
+  return words;
+}
+
+template <typename Word>
+bool HasSequence(const std::vector<Word>& words, const std::vector<Word>& phrase) {
+  for (auto start = words.begin(); start != words.end(); ++start) {
+    const auto [unmatched, stored] =
+        std::mismatch(phrase.begin(), phrase.end(), start, words.end());
+    if (!ChargeWork(work::kLookup + static_cast<uint64_t>(stored - start) * work::kStep)) break;
+    if (unmatched == phrase.end()) return true;
+  }
+  return false;
+}
+
 }  // namespace
 
 StatusOr<PayloadValue> PayloadParser::Parse(std::string_view payload) {
@@ -218,14 +248,11 @@ bool MatchesPrefixSubstringOrPhrase(const MatchText& predicate, std::string_view
   }
   VECTRON_CHECK(predicate.kind == MatchText::Kind::kPhrase);
   if (!ChargeWork(text.size() * work::kTokenizedByte)) return false;
-  const auto tokens = predicate.analyzer->Tokens(text, TextAnalyzer::Role::kPhrase);
-  for (auto start = tokens.begin(); start != tokens.end(); ++start) {
-    const auto [unmatched, stored] =
-        std::mismatch(predicate.phrase.begin(), predicate.phrase.end(), start, tokens.end());
-    if (!ChargeWork(work::kLookup + static_cast<uint64_t>(stored - start) * work::kStep)) break;
-    if (unmatched == predicate.phrase.end()) return true;
-  }
-  return false;
+  const TextAnalyzer& analyzer = *predicate.analyzer;
+  if (!analyzer.analysis().scoring)
+    return HasSequence(analyzer.Tokens(text, TextAnalyzer::Role::kPhrase), predicate.phrase);
+  return ChargeWork(predicate.text.size() * work::kTokenizedByte) &&
+         HasSequence(PhraseWords(analyzer, text), PhraseWords(analyzer, predicate.text));
 }
 
 std::optional<ExactNumber> NumberOf(PayloadValue value) {

@@ -63,17 +63,23 @@ std::string_view ConsumeRun(std::string_view* text, Writing writing) {
                       [=](int32_t c) { return WritingOf(c) == writing || ExtendsCharacter(c); });
 }
 
+// Includes footnote marks, such as "¹".
+bool IsNumeral(int32_t c) { return (U_GET_GC_MASK(c) & (U_GC_ND_MASK | U_GC_NO_MASK)) != 0; }
+
 // Splits a word where the case changes and between letters and digits, as Lucene's
 // WordDelimiterGraphFilter does.
 void VisitParts(std::string_view word, VisitSegment visit) {
-  constexpr size_t kPartsMax = 8;  // A word with more is a hash or encoded data.
+  // A word with many parts is a hash or encoded data, unless they are as long as words.
+  constexpr size_t kShortPartsMax = 8;
+  constexpr size_t kMeanPartBytesMin = 3;
+  constexpr size_t kPartsMax = 32;
   if (std::all_of(word.begin(), word.end(), absl::ascii_islower)) return;
   for (const std::string_view article : {"ال", "وال", "بال", "لل"}) {
     if (word.starts_with(article) && word.size() >= article.size() + 4) {
       return visit(word.substr(article.size()), SegmentKind::kPart);
     }
   }
-  absl::InlinedVector<std::string_view, kPartsMax> parts;
+  absl::InlinedVector<std::string_view, kShortPartsMax> parts;
   const char* begin = word.data();
   std::string_view rest = word;
   for (int32_t previous = FirstCodePoint(ConsumeCluster(&rest)); !rest.empty();) {
@@ -81,7 +87,7 @@ void VisitParts(std::string_view word, VisitSegment visit) {
     const int32_t c = FirstCodePoint(ConsumeCluster(&rest));
     // "HTTPServer" has two parts, but "URLs" has one.
     const bool starts_part =
-        u_isdigit(c) != u_isdigit(previous) ||
+        IsNumeral(c) != IsNumeral(previous) ||
         (u_isupper(c) && (u_islower(previous) || (u_islower(FirstCodePoint(rest)) && rest != "s")));
     previous = c;
     if (!starts_part) continue;
@@ -91,6 +97,7 @@ void VisitParts(std::string_view word, VisitSegment visit) {
   }
   if (parts.empty()) return;
   parts.emplace_back(begin, rest.data());
+  if (parts.size() > kShortPartsMax && word.size() < kMeanPartBytesMin * parts.size()) return;
   for (const std::string_view part : parts) visit(part, SegmentKind::kPart);
 }
 
@@ -130,12 +137,28 @@ void ConsumeJoinedWords(std::string_view* text, VisitSegment visit) {
   }
 }
 
-void VisitBigrams(std::string_view run, VisitSegment visit) {
-  for (std::string_view previous; !run.empty();) {
-    const std::string_view cluster = ConsumeCluster(&run);
-    const bool is_alone = previous.empty() && run.empty();
+// Chinese and Japanese lines may end within a word. Returns the prefix of `rest` that is one such
+// line break after the character `previous`, with the spaces around it, or "".
+std::string_view LineBreakAfter(std::string_view previous, std::string_view rest) {
+  constexpr size_t kBytesMax = 32;
+  const std::string_view gap =
+      rest.substr(0, rest.substr(0, kBytesMax).find_first_not_of(" \t\r\n"));
+  if (gap.size() > kBytesMax || std::count(gap.begin(), gap.end(), '\n') != 1) return {};
+  const std::string_view next = FirstCharacters(rest.substr(gap.size()), 1);
+  const bool continues = WritingOf(FirstCodePoint(next)) == Writing::kBigrams &&
+                         CountHangul(previous) + CountHangul(next) == 0;
+  return continues ? gap : std::string_view();
+}
+
+void ConsumeBigrams(std::string_view* text, VisitSegment visit) {
+  std::string_view previous;
+  for (bool is_last = false; !is_last;) {
+    const std::string_view cluster = ConsumeCluster(text);
+    text->remove_prefix(LineBreakAfter(cluster, *text).size());
+    is_last = WritingOf(FirstCodePoint(*text)) != Writing::kBigrams;
+    const bool is_alone = previous.empty() && is_last;
     visit(cluster, is_alone ? SegmentKind::kLoneCharacter : SegmentKind::kCharacter);
-    if (!previous.empty()) visit({previous.data(), run.data()}, SegmentKind::kBigram);
+    if (!previous.empty()) visit({previous.begin(), cluster.end()}, SegmentKind::kBigram);
     previous = cluster;
   }
 }
@@ -152,7 +175,7 @@ void ForEachSegment(std::string_view text, VisitSegment visit) {
         ConsumeJoinedWords(&text, visit);
         break;
       case Writing::kBigrams:
-        VisitBigrams(ConsumeRun(&text, Writing::kBigrams), visit);
+        ConsumeBigrams(&text, visit);
         break;
       case Writing::kDictionary:
         ForEachDictionaryWord(ConsumeRun(&text, Writing::kDictionary), [&](std::string_view word) {

@@ -71,6 +71,9 @@ TEST(AutoTokenizerTest, FindsWordsInAnyScript) {
       {"GitHub", "github"},
       {"wifi", "Wi-Fi"},
       {"sha", "sha256"},
+      {"einstein", "Einstein¹"},
+      {"expired token", "testThatTheUserCanLogInWithAnExpiredToken"},
+      {"检索", "全文检\r\n  索"},
   };
   for (const auto& [query, text] : matches) {
     EXPECT_TRUE(FilterFinds(query, text)) << query << " in " << text;
@@ -80,7 +83,8 @@ TEST(AutoTokenizerTest, FindsWordsInAnyScript) {
 
 TEST(AutoTokenizerTest, KeepsTheMarksThatDistinguishWords) {
   const std::pair<const char*, const char*> others[] = {
-      {"мой", "мои"}, {"かき", "かぎ"}, {"ข้าว", "ขาว"}, {"कम", "काम"}, {"数据", "数，据"}};
+      {"мой", "мои"},     {"かき", "かぎ"},     {"ข้าว", "ขาว"},    {"कम", "काम"},
+      {"数据", "数，据"}, {"数据", "数\n\n据"}, {"한글", "한\n글"}};
   for (const auto& [query, text] : others) EXPECT_FALSE(FilterFinds(query, text)) << query;
 }
 

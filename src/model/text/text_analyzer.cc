@@ -338,8 +338,9 @@ std::shared_ptr<const TextAnalyzer> TextAnalyzer::For(const TextAnalysis& analys
 
 void TextAnalyzer::NormalizeWord(std::string* word) const {
   if (is_auto_) {
-    // Without their joiners, "get_user" and "get-user" are the same as "getUser".
-    std::erase_if(*word, [](char c) { return c == '_' || c == '-'; });
+    // Without their joiners, "get_user" and "get-user" are the same as "getUser". A bigram may
+    // span a line break.
+    std::erase_if(*word, [](char c) { return c == '_' || c == '-' || absl::ascii_isspace(c); });
     const CaseFolding folding =
         stemmer_ == "turkish" ? CaseFolding::kTurkish : CaseFolding::kDefault;
     return NormalizeCharacters(word, lowercase_ ? folding : CaseFolding::kNone);

@@ -14,6 +14,7 @@ namespace {
 
 // Returns the first tokens in one scope that match `pattern`, in any segment.
 StatusOr<std::vector<std::string>> FindTokens(const index::Postings& postings,
+                                              const index::PostingCounter& counter,
                                               const std::string& scope,
                                               const TermPattern& pattern) {
   std::vector<index::TermCursor> cursors;
@@ -22,15 +23,32 @@ StatusOr<std::vector<std::string>> FindTokens(const index::Postings& postings,
   }
   const std::string end = scope + LengthTerm(0);
   std::string target;
+  const auto seek = [&] {
+    std::string_view least = end;
+    for (index::TermCursor& cursor : cursors) {
+      if (cursor.valid() && cursor.term() < target) cursor.Next();
+      if (cursor.valid() && cursor.term() < target) cursor.Seek(target);
+      if (cursor.valid() && cursor.term() < least) least = cursor.term();
+    }
+    return least;
+  };
+  // The words of deleted points must not use up the matches of a prefix.
+  const std::string prefix = scope + pattern.text;
+  size_t skipped_count = 0;
+  const auto skips = [&](std::string_view term) {
+    if (pattern.edits_max > 0 || !term.starts_with(prefix) || term == end) return false;
+    for (size_t i = 0; i < cursors.size(); ++i) {
+      if (!cursors[i].valid() || cursors[i].term() != term) continue;
+      const index::SegmentList list{postings.segments()[i].get(), nullptr, cursors[i].list()};
+      if (counter.Count({&list, 1}) > 0) return false;
+    }
+    return ++skipped_count < kPatternSeeksMax && ChargeWork(work::kRecord);
+  };
   std::vector<std::string> tokens =
       FindTerms(pattern, [&](std::string_view from) -> std::optional<std::string_view> {
         target.assign(scope).append(from);
-        std::string_view least = end;
-        for (index::TermCursor& cursor : cursors) {
-          if (cursor.valid() && cursor.term() < target) cursor.Next();
-          if (cursor.valid() && cursor.term() < target) cursor.Seek(target);
-          if (cursor.valid() && cursor.term() < least) least = cursor.term();
-        }
+        std::string_view least = seek();
+        for (; skips(least); least = seek()) target.assign(least).push_back('\0');
         if (least == end) return std::nullopt;
         return least.substr(scope.size());
       });
@@ -62,7 +80,7 @@ StatusOr<AggregationResult> CountTerms(const TermAggregation& spec, const index:
     }
     StringSet terms(spec.terms.begin(), spec.terms.end());
     for (const TermPattern& pattern : spec.patterns) {
-      VECTRON_ASSIGN_OR_RETURN(const auto tokens, FindTokens(postings, scope, pattern));
+      VECTRON_ASSIGN_OR_RETURN(const auto tokens, FindTokens(postings, counter, scope, pattern));
       terms.insert(tokens.begin(), tokens.end());
     }
     for (const std::string& term : terms) {
