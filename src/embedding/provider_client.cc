@@ -117,19 +117,20 @@ ProviderClient::Result ProviderClient::Embed(const gateway::EmbeddingRequest& re
 }
 
 // llama.cpp and Ollama respond to a text that is too long with HTTP 500, as they do to their own
-// faults. The text is to blame if the provider then embeds just its beginning.
+// faults. The text is to blame if the provider then embeds its beginning, or another short text.
 ProviderClient::Result ProviderClient::Exchange(const Call& call,
                                                 std::span<const std::string_view> texts) {
   const std::string_view longest = *std::max_element(
       texts.begin(), texts.end(), [](auto a, auto b) { return a.size() < b.size(); });
-  const std::string_view beginning = TruncateUtf8(longest, kShortTextBytes);
+  const std::string_view beginning =
+      longest.size() > kShortTextBytes ? TruncateUtf8(longest, kShortTextBytes) : "a";
   for (int failure_count = 1;; ++failure_count) {
     const StatusOr<Response> response = Send(call, texts);
     if (!response.ok()) return {response.status()};
     const auto decode = config_.is_reranker() ? DecodeRerankResponse : DecodeResponse;
     if (response->status == 200) return {decode(response->body, texts.size())};
     Result error = ErrorOf(*response);
-    if (response->status != 500 || beginning.size() == longest.size()) return error;
+    if (response->status != 500 || beginning == longest) return error;
     const StatusOr<Response> probe = Send(call, std::span(&beginning, 1));
     if (!probe.ok()) return {probe.status()};
     if (probe->status != 200) return ErrorOf(*probe);
