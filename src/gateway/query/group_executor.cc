@@ -61,7 +61,7 @@ bool HasFixedCandidates(const QueryTree& tree) {
 
 // Returns how the query's scores order its hits.
 Ranking RankingOf(const QueryTree& tree, const CollectionConfig& config) {
-  if (IsFusionOrFormula(tree)) return Ranking::kLargerFirst;
+  if (RanksPrefetches(tree)) return Ranking::kLargerFirst;
   if (std::holds_alternative<TextQuery>(tree.query)) return Ranking::kLargerFirst;
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
   const bool is_ranked = ComparesVectors(tree) && (nearest == nullptr || !nearest->mmr.has_value());

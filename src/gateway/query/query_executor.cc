@@ -81,7 +81,7 @@ PrefetchResult PrefetchResultOf(const QueryNode& node, const PointId& id) {
   const auto hit = node.scores.find(id);
   if (hit == node.scores.end()) return {};
   PrefetchResult result{.is_found = true};
-  if (node.search.has_value() || IsFusionOrFormula(*node.tree)) result.score = hit->second;
+  if (node.search.has_value() || RanksPrefetches(*node.tree)) result.score = hit->second;
   for (const QueryNode* prefetch : node.prefetches)
     result.inner.push_back(PrefetchResultOf(*prefetch, id));
   return result;
@@ -225,7 +225,7 @@ Status QueryExecutor::PlanStage() {
 
 Status QueryExecutor::ScheduleNode(QueryNode* node) {
   if (std::holds_alternative<RerankQuery>(node->tree->query)) return AddRerank(node);
-  if (IsFusionOrFormula(*node->tree)) return FuseOrRescore(node);
+  if (RanksPrefetches(*node->tree)) return FuseOrRescore(node);
   const bool is_empty =
       !node->prefetches.empty() &&
       std::all_of(node->prefetches.begin(), node->prefetches.end(),
@@ -306,7 +306,7 @@ Select QueryExecutor::SelectFor(const QueryNode& node) const {
   // Fusion and formula nodes read nothing from the shards; they reuse the records of their
   // prefetches. This node must therefore read the payload fields that such ancestors need.
   const QueryNode* at = &node;
-  for (; at->parent != nullptr && IsFusionOrFormula(*at->parent->tree); at = at->parent) {
+  for (; at->parent != nullptr && RanksPrefetches(*at->parent->tree); at = at->parent) {
     select = UnionOf(std::move(select), at->parent->formula_fields);
   }
   if (at->parent == nullptr && (at == &node || reads_records_inline_))
@@ -456,7 +456,7 @@ Status QueryExecutor::CompleteNode(QueryNode* node, std::vector<ScoredRecord> hi
   std::erase_if(hits, [&](const ScoredRecord& hit) {
     return std::binary_search(referenced_ids.begin(), referenced_ids.end(), hit.record.id);
   });
-  if (IsFusionOrFormula(tree) && tree.params.has_score_threshold()) {
+  if (RanksPrefetches(tree) && tree.params.has_score_threshold()) {
     const float threshold = tree.params.score_threshold();
     std::erase_if(hits, [&](const ScoredRecord& hit) { return hit.score < threshold; });
   }
@@ -489,7 +489,7 @@ Task<> QueryExecutor::FetchRecords() {
   if (!select_.includes_payload_or_vectors() || reads_records_inline_) co_return OkStatus();
   std::vector<QueryNode*> roots;
   for (const auto& node : nodes_) {
-    if (node->parent == nullptr && IsFusionOrFormula(*node->tree) && !node->hits.empty())
+    if (node->parent == nullptr && RanksPrefetches(*node->tree) && !node->hits.empty())
       roots.push_back(node.get());
   }
   if (roots.empty()) co_return OkStatus();

@@ -41,7 +41,7 @@ Status CheckOptionsAreCompatible(const QueryTree& tree) {
   if (tree.sparse_values_max > 0 && tree.params.exact()) {
     return InvalidArgument("max_sparse_dims cannot be used together with exact");
   }
-  if (IsFusionOrFormula(tree) && tree.prefetches.empty()) {
+  if (RanksPrefetches(tree) && tree.prefetches.empty()) {
     return InvalidArgument("a fusion or formula query needs at least one prefetch");
   }
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
@@ -279,7 +279,7 @@ Status AnnotateWithQueryPath(const Status& status, const QueryNode& node, size_t
   return position.empty() ? status : Annotate(status, position);
 }
 
-bool IsFusionOrFormula(const QueryTree& tree) {
+bool RanksPrefetches(const QueryTree& tree) {
   return Is<FusionQuery>(tree) || Is<FormulaQuery>(tree) || Is<RerankQuery>(tree);
 }
 

@@ -55,7 +55,7 @@ Status AnnotateWithQueryPath(const Status& status, const QueryNode& node, size_t
 
 // Returns true if the query does no search of its own: it merges the rankings of its prefetches
 // (fusion), or rescores their hits from their payloads, with a formula or a reranking model.
-bool IsFusionOrFormula(const QueryTree& tree);
+bool RanksPrefetches(const QueryTree& tree);
 // Returns true if the query is a nearest neighbor search without prefetches or reranking, and the
 // request contains the dense query vector itself rather than a point id.
 bool IsPlainSearch(const QueryTree& tree);
