@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <set>
 #include <tuple>
 #include <utility>
 
@@ -65,13 +66,14 @@ Repository::Writer::~Writer() {
 
 StatusOr<bool> Repository::Writer::HasIntact(const BackupFile& file,
                                              const CancellationCheck& check) {
-  const auto stored = stored_sizes_.find(file.sha256);
-  if (stored == stored_sizes_.end()) return false;
-  if (stored->second == file.size_bytes && intact_hashes_.contains(file.sha256)) return true;
+  const auto stored = stored_.find(file.sha256);
+  if (stored == stored_.end()) return false;
+  if (stored->second.size_bytes == file.size_bytes && verified_at_.contains(file.sha256))
+    return true;
   const Status verified = repository_.VerifyFile(file, check);
   VECTRON_RETURN_IF_ERROR(check());
   if (verified.ok()) {
-    intact_hashes_.insert(file.sha256);
+    verified_at_[file.sha256] = repository_.runtime_.Now();
   } else {
     warnings_.push_back(fmt::format("{}; uploading it again", std::string(verified.message())));
   }
@@ -90,19 +92,19 @@ Status Repository::Writer::Add(const BackupFile& file, ByteSource* source) {
   VECTRON_RETURN_IF_ERROR(
       Annotate(store.Put(kFilesPrefix + file.sha256, file.size_bytes, &verified),
                fmt::format("copying {} to backup target '{}'", file.path, repository_.target_)));
-  stored_sizes_[file.sha256] = file.size_bytes;
-  intact_hashes_.insert(file.sha256);
+  stored_[file.sha256].size_bytes = file.size_bytes;
+  verified_at_[file.sha256] = repository_.runtime_.Now();
   return OkStatus();
 }
 
 Status Repository::Writer::Commit(const Manifest& manifest) {
   // List the files again, in case a garbage collection deleted some. If the store's clock jumped or
   // this machine was suspended, the lock can look expired to others but valid to this process.
-  VECTRON_ASSIGN_OR_RETURN(stored_sizes_, repository_.ListObjects(kFilesPrefix));
+  VECTRON_ASSIGN_OR_RETURN(stored_, repository_.ListObjects(kFilesPrefix));
   for (const BackupFile& file : DistinctFiles(manifest)) {
-    const auto stored = stored_sizes_.find(file.sha256);
-    if (stored != stored_sizes_.end() && stored->second == file.size_bytes &&
-        intact_hashes_.contains(file.sha256)) {
+    const auto stored = stored_.find(file.sha256);
+    if (stored != stored_.end() && stored->second.size_bytes == file.size_bytes &&
+        verified_at_.contains(file.sha256)) {
       continue;
     }
     return Corruption(fmt::format("the backup is missing file {} ({})", file.sha256, file.path));
@@ -124,7 +126,21 @@ Status Repository::Writer::Commit(const Manifest& manifest) {
     return repository_.AnnotateWithTarget(held);
   }
   has_uncommitted_files_ = false;
+  RecordVerifications();
   return OkStatus();
+}
+
+void Repository::Writer::RecordVerifications() {
+  // A change to one of the newest objects might not change its time, which is coarse.
+  int64_t newest_ms = 0;
+  for (const auto& [hash, object] : stored_) newest_ms = std::max(newest_ms, object.modified_at_ms);
+  MutexLock lock(repository_.mutex_);
+  repository_.verifications_.clear();
+  for (const auto& [hash, time] : verified_at_) {
+    const auto stored = stored_.find(hash);
+    if (stored != stored_.end() && stored->second.modified_at_ms < newest_ms)
+      repository_.verifications_[hash] = {time, stored->second.modified_at_ms};
+  }
 }
 
 Repository::Repository(std::string target, std::unique_ptr<ObjectStore> store, Runtime* runtime,
@@ -134,7 +150,7 @@ Repository::Repository(std::string target, std::unique_ptr<ObjectStore> store, R
 StatusOr<std::vector<BackupInfo>> Repository::List() {
   VECTRON_ASSIGN_OR_RETURN(const auto manifests, ListObjects(kManifestsPrefix));
   std::vector<BackupInfo> backups;
-  for (const auto& [name, size_bytes] : manifests) {
+  for (const auto& [name, object] : manifests) {
     StatusOr<BackupInfo> info = Describe(name);
     if (info.ok()) {
       backups.push_back(*std::move(info));
@@ -204,10 +220,13 @@ Status Repository::MarkIntact(const std::vector<BackupFile>& files) {
 }
 
 StatusOr<std::map<std::string, uint64_t>> Repository::ListUsableFiles() {
-  VECTRON_ASSIGN_OR_RETURN(auto files, ListObjects(kFilesPrefix));
+  VECTRON_ASSIGN_OR_RETURN(const auto files, ListObjects(kFilesPrefix));
   VECTRON_ASSIGN_OR_RETURN(const auto damaged, ListObjects(kDamagedPrefix));
-  for (const auto& [hash, size_bytes] : damaged) files.erase(hash);
-  return files;
+  std::map<std::string, uint64_t> sizes;
+  for (const auto& [hash, object] : files) {
+    if (!damaged.contains(hash)) sizes.emplace(hash, object.size_bytes);
+  }
+  return sizes;
 }
 
 StatusOr<std::unique_ptr<TargetLock>> Repository::LockShared(const CancellationCheck& check) {
@@ -231,7 +250,17 @@ StatusOr<std::unique_ptr<Repository::Writer>> Repository::BeginWrite(
   std::unique_ptr<Writer> writer(new Writer(this, name, std::move(lock)));
   if (!warning->empty()) writer->warnings_.push_back(*warning);
   // No file is deleted while the lock is held, so the listing stays valid.
-  VECTRON_ASSIGN_OR_RETURN(writer->stored_sizes_, ListObjects(kFilesPrefix));
+  VECTRON_ASSIGN_OR_RETURN(writer->stored_, ListObjects(kFilesPrefix));
+  VECTRON_ASSIGN_OR_RETURN(const auto damaged, ListObjects(kDamagedPrefix));
+  MutexLock verifications_lock(mutex_);
+  for (const auto& [hash, verification] : verifications_) {
+    const auto stored = writer->stored_.find(hash);
+    if (stored != writer->stored_.end() && !damaged.contains(hash) &&
+        stored->second.modified_at_ms == verification.modified_at_ms &&
+        runtime_.Now() < verification.time + kVerificationLifetime) {
+      writer->verified_at_[hash] = verification.time;
+    }
+  }
   return writer;
 }
 
@@ -267,7 +296,7 @@ Status Repository::CollectGarbage(const CancellationCheck& check) {
 Status Repository::DeleteUnusedFiles(const TargetLock& lock, const CancellationCheck& check) {
   VECTRON_ASSIGN_OR_RETURN(const auto manifests, ListObjects(kManifestsPrefix));
   std::set<std::string> used;
-  for (const auto& [name, size_bytes] : manifests) {
+  for (const auto& [name, object] : manifests) {
     VECTRON_RETURN_IF_ERROR(check());
     const StatusOr<Manifest> manifest = ReadManifest(name);
     if (ReasonOf(manifest.status()) == Reason::kBackupNotFound) continue;
@@ -279,7 +308,7 @@ Status Repository::DeleteUnusedFiles(const TargetLock& lock, const CancellationC
   }
   for (const char* prefix : {kFilesPrefix, kDamagedPrefix}) {
     VECTRON_ASSIGN_OR_RETURN(const auto files, ListObjects(prefix));
-    for (const auto& [hash, size_bytes] : files) {
+    for (const auto& [hash, object] : files) {
       // There may also be unrelated files under the prefix.
       if (!IsSha256Hex(hash) || used.contains(hash)) continue;
       VECTRON_RETURN_IF_ERROR(check());
@@ -306,16 +335,16 @@ StatusOr<bool> Repository::Exists(const std::string& name) {
   return manifests.contains(name);
 }
 
-StatusOr<std::map<std::string, uint64_t>> Repository::ListObjects(const std::string& prefix) {
+StatusOr<std::map<std::string, ObjectInfo>> Repository::ListObjects(const std::string& prefix) {
   const StatusOr<std::vector<ObjectInfo>> objects = store_->List(prefix);
   if (!objects.ok()) return AnnotateWithTarget(objects.status());
-  std::map<std::string, uint64_t> sizes;
+  std::map<std::string, ObjectInfo> by_name;
   for (const ObjectInfo& object : *objects) {
     if (!object.key.starts_with(prefix)) continue;
     std::string name = object.key.substr(prefix.size());
-    if (IsPortableFileName(name)) sizes.emplace(std::move(name), object.size_bytes);
+    if (IsPortableFileName(name)) by_name.emplace(std::move(name), object);
   }
-  return sizes;
+  return by_name;
 }
 
 void Repository::RequestGc() {

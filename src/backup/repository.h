@@ -1,11 +1,11 @@
 #pragma once
 
 #include <atomic>
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <map>
 #include <memory>
-#include <set>
 #include <string>
 #include <vector>
 
@@ -14,6 +14,7 @@
 #include "backup/object_store.h"
 #include "backup/target_lock.h"
 #include "base/error.h"
+#include "base/mutex.h"
 #include "base/runtime.h"
 
 namespace vectron::backup {
@@ -32,6 +33,8 @@ using CancellationCheck = std::function<Status()>;
 // or reuses. All methods block. Thread-safe.
 class Repository {
  public:
+  static constexpr std::chrono::hours kVerificationLifetime{7 * 24};
+
   // Writes one backup. Must not outlive its repository. Not thread-safe.
   class Writer {
    public:
@@ -39,7 +42,8 @@ class Repository {
     ~Writer();
 
     // Whether the target has an intact copy of the file, so that it need not be added. Reads the
-    // copy, and fails only if `check` does.
+    // copy, unless this process has read or written it within kVerificationLifetime and it has not
+    // been modified since. Fails only if `check` does.
     StatusOr<bool> HasIntact(const BackupFile& file, const CancellationCheck& check);
     // Returns CORRUPTION, and stores nothing, if `source` does not match `file`.
     Status Add(const BackupFile& file, ByteSource* source);
@@ -53,12 +57,13 @@ class Repository {
    private:
     friend class Repository;
     Writer(Repository* repository, std::string name, std::unique_ptr<TargetLock> lock);
+    void RecordVerifications();
 
     Repository& repository_;
     const std::string name_;
     const std::unique_ptr<TargetLock> lock_;
-    std::map<std::string, uint64_t> stored_sizes_;  // Sizes of the stored files, by hash.
-    std::set<std::string> intact_hashes_;
+    std::map<std::string, ObjectInfo> stored_;      // By hash.
+    std::map<std::string, TimePoint> verified_at_;  // Of the intact files, by hash.
     std::vector<std::string> warnings_;
     bool has_uncommitted_files_ = false;
   };
@@ -100,11 +105,15 @@ class Repository {
 
  private:
   class FileReader;
+  struct Verification {
+    TimePoint time;
+    int64_t modified_at_ms = 0;  // Of the object that was intact then.
+  };
 
   Status CheckNameUnused(const std::string& name);
   StatusOr<bool> Exists(const std::string& name);
-  // Returns the sizes of the objects under `prefix`, keyed by the rest of their keys.
-  StatusOr<std::map<std::string, uint64_t>> ListObjects(const std::string& prefix);
+  // Returns the objects under `prefix`, by the rest of their keys.
+  StatusOr<std::map<std::string, ObjectInfo>> ListObjects(const std::string& prefix);
   Status DeleteUnusedFiles(const TargetLock& lock, const CancellationCheck& check);
   // Adds the target's name to an error.
   Status AnnotateWithTarget(const Status& status) const;
@@ -117,6 +126,8 @@ class Repository {
   // Set if RequestGc could not write its marker, for example because the target was full or
   // unreachable. CollectGarbage retries the write.
   std::atomic<bool> is_gc_marker_missing_{false};
+  Mutex mutex_;
+  std::map<std::string, Verification> verifications_ ABSL_GUARDED_BY(mutex_);  // By hash.
 };
 
 }  // namespace vectron::backup

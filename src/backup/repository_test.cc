@@ -110,6 +110,26 @@ TEST_F(RepositoryTest, DeletesOnlyFilesThatNoBackupUses) {
   EXPECT_EQ(ReasonOf(repository_.Delete("a")), Reason::kBackupNotFound);
 }
 
+TEST_F(RepositoryTest, ReadsAReusedFileOnlyIfItWasModifiedOrAWeekHasPassed) {
+  const std::string key = "files/" + Sha256Hex("shared");
+  ASSERT_EQ(Store("first", {"shared"}), OkStatus());
+  Expire(key);
+  ASSERT_EQ(Store("second", {"shared", "newer"}), OkStatus());
+  const auto time = std::filesystem::last_write_time(temp_.Join(key));
+  const auto is_reused = [&] {
+    const auto writer = repository_.BeginWrite("third", NeverCancel).value();
+    const bool is_intact = writer->HasIntact(FileOf("shared"), NeverCancel).value();
+    std::filesystem::remove(temp_.Join("damaged/" + Sha256Hex("shared")));
+    return is_intact;
+  };
+  Overwrite(key, "Shared");
+  EXPECT_FALSE(is_reused());
+  std::filesystem::last_write_time(temp_.Join(key), time);
+  EXPECT_TRUE(is_reused());
+  runtime_.Advance(Repository::kVerificationLifetime);
+  EXPECT_FALSE(is_reused());
+}
+
 TEST_F(RepositoryTest, KeepsFilesThatABackupInProgressReuses) {
   ASSERT_EQ(Store("old", {"shared"}), OkStatus());
   const auto writer = repository_.BeginWrite("new", NeverCancel).value();
