@@ -82,6 +82,7 @@ class CodeStore {
   // Releases the memory of the codes of slots [first, first + count). See SlabArray::ReleaseMemory.
   uint64_t ReleaseMemory(uint64_t first, uint64_t count);
 
+  // Counts one generation, because the others are gone soon, and must not cause a split.
   uint64_t memory_bytes() const;
 
  private:

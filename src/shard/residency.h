@@ -13,13 +13,16 @@ enum class Residency : uint8_t {
   kLoaded,     // The indexes are loaded too.
 };
 
-// What the decision to unload a shard is based on.
+// How a shard is used, and how ready it is.
 struct ShardUsage {
   Residency residency = Residency::kUnloaded;
   TimePoint used_at;      // By the last read or write of a client.
   TimePoint accessed_at;  // By that, or by background work.
   // False if only background work has needed the shard since it was unloaded.
   bool is_used = false;
+  // Neither the indexes of the vector fields nor the declared ones need to catch up.
+  bool is_warm = false;
+  bool has_vectors_in_memory = false;  // A search reads none from the store.
 };
 
 }  // namespace vectron::shard

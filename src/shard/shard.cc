@@ -15,7 +15,6 @@
 #include "base/retry_window.h"
 #include "model/resharding.h"
 #include "shard/apply/applier.h"
-#include "shard/apply/change_feed.h"
 #include "shard/index/dense_index.h"
 #include "shard/index/index_stats.h"
 #include "shard/index/indexer.h"
@@ -44,7 +43,9 @@ constexpr int kReadAttemptsMax = 5;
 // Whether the disk has the space to open the shard again and replay its log. Until it has, the open
 // store at least serves reads. The test write detects quotas, which the free space does not show.
 bool HasSpaceToReopen(const ShardState& state, const ShardOptions& options) {
-  if (state.database().FreeBytes().value_or(0) / 8 < options.write_buffer_bytes) return false;
+  const uint64_t replay_bytes =
+      state.database().is_read_only() ? 0 : 8 * options.write_buffer_bytes;
+  if (state.database().FreeBytes().value_or(0) <= replay_bytes) return false;
   const std::string path = state.path() + "/PROBE";
   const Status written = WriteFileAtomically(path, std::string(1 << 20, 'x'));
   return storage::RemoveTree(path).ok() && written.ok();
@@ -83,15 +84,8 @@ Status LoadingError(const Status& last_attempt) {
                          std::string(last_attempt.message()));
 }
 
-template <typename Call>
-auto ReadOnce(const Shard& shard, const Call& call) {
-  decltype(call(std::declval<ShardReader&>())) result;
-  const Status status = shard.Read([&](ShardReader& reader) {
-    result = call(reader);
-    return result.status();
-  });
-  if (!status.ok()) result = status;
-  return result;
+bool IsFillDurable(const ShardState& state) {
+  return state.filled_at() == LogIndex() || state.DurableIndex() >= state.filled_at();
 }
 
 bool WantsMerge(const ReadView& view) {
@@ -184,6 +178,7 @@ Status Shard::Close() {
   StopBackgroundWork();
   VECTRON_RETURN_IF_ERROR(CorruptionStatus());
   if (const std::shared_ptr<ShardState> current = loaded_state()) {
+    current->pinned_views.DropUpTo(AppliedIndex());
     VECTRON_RETURN_IF_ERROR(current->database().Flush());
     VECTRON_RETURN_IF_ERROR(SaveIndexes(*current, SaveRule::kIfWorthwhile));
   }
@@ -206,9 +201,24 @@ StatusOr<std::shared_ptr<ShardState>> Shard::Load(Residency residency) const {
   return now.state;
 }
 
-ShardUsage Shard::usage() const { return loader_->usage(); }
+ShardUsage Shard::usage() const {
+  ShardUsage usage = loader_->usage();
+  const ShardLoader::Current now = loader_->current();
+  usage.is_warm = now.has_indexes() ? HasAllDeclaredIndexes(*now.state) : !now.has_changes;
+  usage.has_vectors_in_memory = now.has_indexes();
+  if (!now.has_indexes()) return usage;
+  ForEachServingDenseIndex(*now.state->view(), [&](const DenseIndex& index) {
+    usage.has_vectors_in_memory &= index.vectors().HasVectorsInMemory();
+  });
+  return usage;
+}
 
-Status Shard::CheckIndexesFit() {
+Status Shard::CheckWritable(const WriteOp& op) {
+  const std::shared_ptr<ShardState> current = loaded_state();
+  VECTRON_RETURN_IF_ERROR(current == nullptr
+                              ? CorruptionStatus()
+                              : current->RecordIfCorrupt(current->database().BackgroundError()));
+  if (CountPointsWithVectors(op) == 0) return OkStatus();
   loader_->MarkUsed();
   const MemoryLimit* const memory = environment_.memory;
   if (memory == nullptr || loader_->current().has_indexes()) return OkStatus();
@@ -226,7 +236,7 @@ StatusOr<bool> Shard::Unload() {
   return loader_->Unload(HashQuantiles());
 }
 
-LogIndex Shard::AppliedIndex() const { return CurrentStateHash().index; }
+LogIndex Shard::AppliedIndex() const { return StoredPart(*loader_, &StoreState::hash).index; }
 
 LogIndex Shard::DurableIndex() const {
   const ShardLoader::Current now = loader_->current();
@@ -299,18 +309,13 @@ void Shard::SaveDueIndexes() const {
 
 StatusOr<LogIndex> Shard::SaveSnapshot(const std::string& dir) {
   VECTRON_ASSIGN_OR_RETURN(const auto current, Load(Residency::kStoreOpen));
-  const StatusOr<StateHash> saved = WriteSnapshot(*current, dir, SnapshotUse::kReplica);
+  const StatusOr<StateHash> saved = WriteSnapshot(*current, dir);
   const Status status = saved.ok() ? VerifySnapshot(dir, environment_.resources) : saved.status();
   if (status.ok()) return saved->index;
   // Without this, a damaged leader would try to send the same files forever.
   if (ReasonOf(status) == Reason::kInternal)
     current->MarkCorrupt(MakeError(Reason::kUnavailable, std::string(status.message())));
   return current->RecordIfCorrupt(status);
-}
-
-StatusOr<StateHash> Shard::ExportSnapshot(const std::string& dir) {
-  VECTRON_ASSIGN_OR_RETURN(const auto current, Load(Residency::kStoreOpen));
-  return WriteSnapshot(*current, dir, SnapshotUse::kBackup);
 }
 
 Status Shard::RestoreSnapshot(const std::string& dir) {
@@ -405,72 +410,22 @@ Status Shard::Read(absl::FunctionRef<Status(ShardReader&)> read, std::optional<L
   }
 }
 
-StatusOr<std::vector<ScoredRecord>> Shard::Search(const SearchQuery& query, const Select& select,
-                                                  const ReadLimits& limits,
-                                                  SearchExplanation* explanation) const {
-  return ReadOnce(*this, [&](ShardReader& reader) {
-    if (explanation != nullptr) *explanation = {};
-    return reader.Search(query, select, limits, explanation);
-  });
-}
-
-StatusOr<std::vector<Record>> Shard::Get(std::span<const PointId> ids, const Select& select,
-                                         const ReadLimits& limits) const {
-  return ReadOnce(*this, [&](ShardReader& reader) { return reader.Get(ids, select, limits); });
-}
-
-StatusOr<ScrollPage> Shard::Scroll(const ScrollQuery& query, const Select& select,
-                                   const ReadLimits& limits) const {
-  return ReadOnce(*this, [&](ShardReader& reader) { return reader.Scroll(query, select, limits); });
-}
-
-StatusOr<uint64_t> Shard::Count(const FilterRef& filter, std::string_view tenant) const {
-  return ReadOnce(*this, [&](ShardReader& reader) { return reader.Count(filter, tenant); });
-}
-
-StatusOr<AggregationResult> Shard::Aggregate(const AggregationQuery& query,
-                                             const ReadLimits& limits) const {
-  return ReadOnce(*this, [&](ShardReader& reader) { return reader.Aggregate(query, limits); });
-}
-
-StatusOr<ExpiryScan> Shard::ScanForExpired(const model::Expiry& rule, const ExpiryCutoff& cutoff,
-                                           const PointId& from) const {
-  VECTRON_ASSIGN_OR_RETURN(const auto current, Load(Residency::kStoreOpen));
-  const ReadViewPtr view = current->view();
-  VECTRON_RETURN_IF_ERROR(current->CheckServeable(*view));
-  StatusOr<ExpiryScan> scan =
-      shard::ScanForExpired(*view->store, *view->snapshot, rule, cutoff, from);
-  if (!scan.ok()) return current->RecordIfCorrupt(scan.status());
-  return scan;
-}
-
-Status Shard::ReadFeedBatch(const HashRange& range, internal::FeedBatch* batch) const {
-  const internal::FeedBatch request = *batch;
-  return Read([&](ShardReader& reader) {
-    *batch = request;
-    return shard::ReadFeedBatch(*reader.view().store, *reader.view().snapshot, range, batch);
-  });
-}
-
-ShardDescriptorPtr Shard::descriptor() const {
+AppliedState Shard::applied() const {
   const ShardLoader::Current now = loader_->current();
-  if (now.state == nullptr) return now.summary->descriptor;
-  return now.state->view()->store->descriptor();
+  const ShardState* const state = now.state.get();
+  const ReadViewPtr view = state != nullptr ? state->view() : nullptr;
+  const StoreState& stored = view != nullptr ? view->state : now.summary->state;
+  return {.descriptor = view != nullptr ? view->store->descriptor() : now.summary->descriptor,
+          .is_descriptor_in_log = state != nullptr && state->is_descriptor_in_log,
+          .fence = stored.fence,
+          .resharding = stored.resharding,
+          .is_fill_durable = state == nullptr || IsFillDurable(*state),
+          .garbage = stored.garbage,
+          .hash = stored.hash,
+          .marker_hash = state != nullptr ? state->marker_hash() : now.summary->marker_hash()};
 }
 
-bool Shard::IsDescriptorInLog() const {
-  const std::shared_ptr<ShardState> current = loaded_state();
-  return current != nullptr && current->is_descriptor_in_log;
-}
-
-Fence Shard::fence() const { return StoredPart(*loader_, &StoreState::fence); }
-GarbageStats Shard::garbage() const { return StoredPart(*loader_, &StoreState::garbage); }
-StateHash Shard::CurrentStateHash() const { return StoredPart(*loader_, &StoreState::hash); }
 Status Shard::CorruptionStatus() const { return loader_->CorruptionStatus(); }
-
-internal::ReshardingState Shard::resharding() const {
-  return StoredPart(*loader_, &StoreState::resharding);
-}
 
 storage::DatabaseStats Shard::StoreStats() const {
   const ShardLoader::Current now = loader_->current();
@@ -484,7 +439,7 @@ ShardStats Shard::Stats() const {
     stats = StatsOf(*now.state);
   } else {
     stats = now.summary->stats;
-    const StateHash hash = CurrentStateHash();
+    const StateHash hash = StoredPart(*loader_, &StoreState::hash);
     stats.applied = hash.index;
     stats.point_count = hash.point_count;
     stats.vector_bytes = StoredPart(*loader_, &StoreState::totals).vector_bytes;
@@ -514,72 +469,23 @@ void Shard::UpdateHashQuantiles() {
   hash_quantiles_ = *std::move(quantiles);
 }
 
-Status Shard::CheckRoute(uint64_t range_version) const {
-  return CheckRangeVersion(options_.shard, descriptor(), range_version);
-}
-
-Status Shard::CheckOwnsRange() const {
-  const ShardLoader::Current now = loader_->current();
-  const ReadViewPtr view = now.state != nullptr ? now.state->view() : nullptr;
-  const StoreState& stored = view != nullptr ? view->state : now.summary->state;
-  if (stored.resharding.handover().is_sealed()) return SealedError();
-  if (!stored.resharding.is_filling()) return OkStatus();
-  return RecoveringError("the shard is waiting for the last writes of the shards that it replaces");
-}
-
-bool Shard::IsFillDurable() const {
-  const std::shared_ptr<ShardState> current = loaded_state();
-  return current == nullptr || current->filled_at() == LogIndex() ||
-         current->DurableIndex() >= current->filled_at();
-}
-
-Status Shard::CheckStoreWritable() const {
-  const std::shared_ptr<ShardState> current = loaded_state();
-  if (current == nullptr) return CorruptionStatus();
-  return current->RecordIfCorrupt(current->database().BackgroundError());
-}
-
 void Shard::Declare(const DeclaredIndexes& declared) {
   if (!loader_->Declare(declared)) return;
   loader_->FindUnindexedChanges();
   StartIndexing();
 }
 
-bool Shard::IsWarm() const {
-  const ShardLoader::Current now = loader_->current();
-  return now.has_indexes() ? HasAllDeclaredIndexes(*now.state) : !now.has_changes;
-}
-
-bool Shard::HasVectorsInMemory() const {
+IndexingBacklog Shard::backlog() const {
+  IndexingBacklog backlog;
   const std::shared_ptr<ShardState> current = loaded_state();
-  if (current == nullptr) return false;
-  bool has_all = true;
+  if (current == nullptr) return backlog;
   ForEachServingDenseIndex(*current->view(), [&](const DenseIndex& index) {
-    has_all = has_all && index.vectors().HasVectorsInMemory();
+    const uint64_t count = index.vectors().Stats().unindexed_vector_count;
+    const auto count_max = static_cast<double>(UnindexedCountMax(index.config(), options_));
+    backlog = {std::max(backlog.vector_count, count),
+               std::max(backlog.scan_fraction, static_cast<double>(count) / count_max)};
   });
-  return has_all;
-}
-
-uint64_t Shard::UnindexedVectorCount() const {
-  const std::shared_ptr<ShardState> current = loaded_state();
-  if (current == nullptr) return 0;
-  uint64_t count = 0;
-  ForEachServingDenseIndex(*current->view(), [&](const DenseIndex& index) {
-    count = std::max(count, index.vectors().Stats().unindexed_vector_count);
-  });
-  return count;
-}
-
-double Shard::IndexingBacklog() const {
-  const std::shared_ptr<ShardState> current = loaded_state();
-  if (current == nullptr) return 0;
-  double fraction = 0;
-  ForEachServingDenseIndex(*current->view(), [&](const DenseIndex& index) {
-    fraction =
-        std::max(fraction, static_cast<double>(index.vectors().Stats().unindexed_vector_count) /
-                               static_cast<double>(UnindexedCountMax(index.config(), options_)));
-  });
-  return fraction;
+  return backlog;
 }
 
 bool Shard::DoIndexWork(size_t count_max) {
@@ -596,7 +502,7 @@ bool Shard::DoIndexWork(size_t count_max) {
 }
 
 bool Shard::IsWaitingForBatch() {
-  return batch_wait_policy_.ShouldWait(CurrentStateHash().point_count, UnindexedVectorCount(),
+  return batch_wait_policy_.ShouldWait(applied().hash.point_count, backlog().vector_count,
                                        environment_.runtime->Now());
 }
 
@@ -612,8 +518,14 @@ void Shard::Tick() {
     return;
   }
   current->pinned_views.DropExpired(now);
+  // An old view holds postings and numbers that the current one has replaced.
+  const LogIndex applied = current->view()->applied();
+  if (environment_.memory != nullptr && current->pinned_views.IsInUse(applied) &&
+      environment_.memory->Pressure() == MemoryPressure::kCritical) {
+    current->pinned_views.DropUpTo(LogIndex(applied.value() - 1));
+  }
   if (!current->CorruptionStatus().ok() || !CheckOnStore(*current, now)) return;
-  if (!IsFillDurable()) flushes_.Start();
+  if (!IsFillDurable(*current)) flushes_.Start();
   if (!loaded.has_indexes()) return;
 
   const ReadViewPtr view = current->view();
@@ -648,7 +560,7 @@ bool Shard::CheckOnStore(ShardState& state, TimePoint now) {
     state.RecordIfCorrupt(error).IgnoreError();  // detected by a flush or a compaction
     return false;
   }
-  if (now >= store_checked_at_ + kStoreRecoveryTimeout) {
+  if (now >= store_checked_at_ + kStoreRecoveryTimeout || state.database().is_read_only()) {
     store_checked_at_ = now;
     if (HasSpaceToReopen(state, options_)) {
       state.MarkCorrupt(MakeError(
@@ -663,42 +575,20 @@ bool Shard::CheckOnStore(ShardState& state, TimePoint now) {
   return false;
 }
 
-StateHash Shard::LastMarkerHash() const {
-  const std::shared_ptr<ShardState> current = loaded_state();
-  return current != nullptr ? current->LastRecordedHash() : StateHash();
-}
-
 void Shard::MarkCorrupt(const Status& corruption) {
   // A store that fails to open is reported anyway.
   if (const auto current = Load(Residency::kStoreOpen); current.ok())
     (*current)->MarkCorrupt(corruption);
 }
 
-StatusOr<StateHash> Shard::Verify(LogIndex marker_index,
-                                  const std::function<Status()>& check_cancelled) const {
-  VECTRON_ASSIGN_OR_RETURN(const auto current, Load(Residency::kStoreOpen));
-  const std::optional<StateHash> hash = current->HashAt(marker_index);
-  if (!hash.has_value()) {
-    return MakeError(Reason::kUnavailable,
-                     "this replica restored a snapshot or restarted after the verification began");
-  }
-  VECTRON_RETURN_IF_ERROR(VerifyContents(*current, check_cancelled));
-  return *hash;
-}
-
-Status Shard::VerifyFiles(const std::function<Status()>& check_cancelled) const {
-  VECTRON_ASSIGN_OR_RETURN(const auto current, Load(Residency::kStoreOpen));
-  return VerifyStoreFiles(*current, check_cancelled);
-}
-
-StatusOr<Shard::ScrubProgress> Shard::Scrub(uint64_t bytes_max) {
+StatusOr<ScrubProgress> Shard::Scrub(uint64_t bytes_max) {
   VECTRON_ASSIGN_OR_RETURN(const auto current, Load(Residency::kStoreOpen));
   VECTRON_RETURN_IF_ERROR(current->CorruptionStatus());
   MutexLock lock(current->scrub_mutex);
   is_scrubbing_ = true;
   VECTRON_ASSIGN_OR_RETURN(const auto progress, current->scrub.Step(*current, bytes_max));
   is_scrubbing_ = !progress.is_pass_complete;
-  return ScrubProgress{progress.read_bytes, progress.is_pass_complete};
+  return progress;
 }
 
 }  // namespace vectron::shard

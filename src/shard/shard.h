@@ -4,32 +4,29 @@
 
 #include <atomic>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
 #include <string>
-#include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/error.h"
 #include "base/mutex.h"
 #include "consensus/state_machine.h"
 #include "model/data_ops.h"
-#include "model/fence.h"
 #include "model/view_lease.h"
+#include "model/write_op.h"
+#include "shard/applied_state.h"
 #include "shard/background_runner.h"
 #include "shard/index/batch_wait_policy.h"
 #include "shard/index/declared_indexes.h"
 #include "shard/rate_meter.h"
-#include "shard/read/expiry_scan.h"
+#include "shard/recovery/integrity.h"
 #include "shard/recovery/state_directory.h"
 #include "shard/residency.h"
 #include "shard/shard_options.h"
-#include "shard/store/garbage_stats.h"
-#include "shard/store/state_hash.h"
 #include "storage/database.h"
-#include "vectron/internal/shard.pb.h"
 
 namespace vectron::shard {
 
@@ -38,12 +35,22 @@ class ShardLoader;
 class ShardReader;
 class ShardState;
 
+// The vectors that are not in a graph yet, which a search scans. Each figure is that of the vector
+// field with the highest.
+struct IndexingBacklog {
+  uint64_t vector_count = 0;
+  // The estimated time of the scan, divided by ShardOptions::unindexed_scan_max. The worker delays
+  // writes as this approaches 1, and rejects them once it reaches 1.
+  double scan_fraction = 0;
+};
+
 // One shard of a collection, as a replicated state machine. Its points are in a RocksDB database,
 // the *store*, whose write-ahead log is disabled because the Raft log serves as one. The store
 // holds everything. Each index follows it (index/index.h), and can be built again from it.
 //
 // This class only connects the parts, which are in the directories beside it: store/, apply/,
-// index/, read/ and recovery/. ShardState holds what they share.
+// index/, read/ and recovery/. ShardState holds what they share. Backups, verification, compaction,
+// expiry and resharding are functions of a Shard in those directories.
 //
 // An idle shard can be unloaded. Every method still works: those that describe the shard use its
 // summary, and the others load what they need (shard_loader.h).
@@ -89,63 +96,28 @@ class Shard : public consensus::StateMachine {
 
   // Calls `read` with a reader of the current view. If it needs an index that is behind or damaged,
   // waits for the index and calls it again, so it must not keep anything from a failed call.
-  // Returns UNAVAILABLE unless Serveable(), and instead of waiting for a large shard to be loaded.
+  // Returns UNAVAILABLE without a descriptor, and instead of waiting for a large shard to be
+  // loaded.
   //
   // See model/view_lease.h for `view_index` and `lease`. Returns ViewLostError if the named view is
   // gone, or if it lacks an index that the current view has by now.
   Status Read(absl::FunctionRef<Status(ShardReader&)> read, std::optional<LogIndex> view_index = {},
               ViewLease lease = ViewLease::kNone) const;
-  // Each of these is one call of the ShardReader method of the same name.
-  StatusOr<std::vector<ScoredRecord>> Search(const SearchQuery& query, const Select& select,
-                                             const ReadLimits& limits = {},
-                                             SearchExplanation* explanation = nullptr) const;
-  StatusOr<std::vector<Record>> Get(std::span<const PointId> ids, const Select& select,
-                                    const ReadLimits& limits = {}) const;
-  StatusOr<ScrollPage> Scroll(const ScrollQuery& query, const Select& select,
-                              const ReadLimits& limits = {}) const;
-  StatusOr<uint64_t> Count(const FilterRef& filter, std::string_view tenant = {}) const;
-  StatusOr<AggregationResult> Aggregate(const AggregationQuery& query,
-                                        const ReadLimits& limits = {}) const;
-  StatusOr<ExpiryScan> ScanForExpired(const model::Expiry& rule, const ExpiryCutoff& cutoff,
-                                      const PointId& from) const;
-  // See ReadFeedBatch in apply/change_feed.h. Reads up to a few megabytes.
-  Status ReadFeedBatch(const HashRange& range, internal::FeedBatch* batch) const;
   // For ShardStats::searches_per_second.
   void CountSearches(size_t count) const { searches_.Add(count); }
 
-  // --- State as of the last applied entry ---
+  // --- State ---
 
-  // The vector fields and the hash range. Null for a replica that has joined its Raft group but has
-  // not yet received them from the log or a snapshot.
-  ShardDescriptorPtr descriptor() const;
-  bool Serveable() const { return descriptor() != nullptr; }
-  // Returns true if the log is known to contain the descriptor. While this is false, new entries
-  // should include the descriptor, because a new replica that receives no snapshot has no other way
-  // to learn it.
-  bool IsDescriptorInLog() const;
-  // The minimum cluster map version that a request must be based on (model/fence.h).
-  Fence fence() const;
-  internal::ReshardingState resharding() const;
-  GarbageStats garbage() const;  // What a Compaction would reclaim.
-  // Replicas at the same applied index (StateHash::index) have the same hash.
-  StateHash CurrentStateHash() const;
-  // Returns the hash of the last marker (see Verify), or one with index 0.
-  StateHash LastMarkerHash() const;
+  AppliedState applied() const;
   ShardStats Stats() const;
   storage::DatabaseStats StoreStats() const;
   // See cluster::ReplicaReport::hash_quantiles. They are updated in the background.
   std::vector<uint64_t> HashQuantiles() const;
-  const ShardOptions& options() const { return options_; }
 
-  // See CheckRangeVersion in apply/applier.h.
-  Status CheckRoute(uint64_t range_version) const;
-  // Returns SealedError for a sealed source, UNAVAILABLE for a target that is filling, and
-  // otherwise OK: the shard serves its hash range (model/resharding.h).
-  Status CheckOwnsRange() const;
-  // Returns false while the last batch of a target's feeds is applied, but not flushed.
-  bool IsFillDurable() const;
-  // Returns OK if the store accepts writes, otherwise the reason (such as DISK_FULL).
-  Status CheckStoreWritable() const;
+  // Call before accepting a write. Fails if the store rejects writes, for example with DISK_FULL.
+  // If the write has vectors, and the indexes are not loaded and would fill the memory, starts
+  // loading them and returns UNAVAILABLE. Otherwise the shard could outgrow the node unnoticed.
+  Status CheckWritable(const WriteOp& op);
   // Returns CORRUPTION, with the file and offset, once corruption has been detected. Returns
   // UNAVAILABLE after a disk fault, which reopening the shard may resolve. Otherwise OK.
   Status CorruptionStatus() const;
@@ -156,16 +128,7 @@ class Shard : public consensus::StateMachine {
 
   // Builds the indexes that are missing in the background, and drops those no longer declared.
   void Declare(const DeclaredIndexes& declared);
-  // Returns true if the indexes of the vector fields and the declared ones need not catch up.
-  bool IsWarm() const;
-  // Returns false if a search may have to read vectors from the store.
-  bool HasVectorsInMemory() const;
-  // Returns the number of unindexed vectors of the vector field that has the most.
-  uint64_t UnindexedVectorCount() const;
-  // A search scans the vectors that are not in the graph yet. Returns the estimated time of that
-  // scan divided by ShardOptions::unindexed_scan_max, for the vector field where it takes longest.
-  // The worker delays writes as this ratio approaches 1 and rejects them once it reaches 1.
-  double IndexingBacklog() const;
+  IndexingBacklog backlog() const;
   // Inserts up to `count_max` unindexed vectors into the HNSW graphs and repairs the edges around
   // deleted vectors. Returns false if there was no work. May run on several threads concurrently.
   bool DoIndexWork(size_t count_max);
@@ -175,10 +138,6 @@ class Shard : public consensus::StateMachine {
   // --- Memory ---
 
   ShardUsage usage() const;
-  // Call before accepting a write of vectors, which it counts as a use. If the indexes are not
-  // loaded and would fill the memory, starts loading them and returns UNAVAILABLE. Otherwise the
-  // shard could outgrow the node unnoticed.
-  Status CheckIndexesFit();
   // Saves the shard and frees all but its summary. Returns false if it is unloaded already, is in
   // use, has failed, or has indexing to do. Calls must not overlap.
   StatusOr<bool> Unload();
@@ -189,23 +148,10 @@ class Shard : public consensus::StateMachine {
   // resume them. If that does not work although the disk has space again, CorruptionStatus() asks
   // for the shard to be reopened. Call about once a second, from one thread.
   void Tick();
-  // Saves a snapshot for a backup, without verifying it (recovery/snapshot.h).
-  StatusOr<StateHash> ExportSnapshot(const std::string& dir);
-  // Runs VerifyContents (recovery/integrity.h), and returns the hash that this replica had at
-  // `marker_index`, for comparison with other replicas. That entry must have been created by
-  // EncodeDescriptorCommand. Returns UNAVAILABLE if this replica has no hash for it: only the most
-  // recent hashes are kept, and none survive a restart.
-  StatusOr<StateHash> Verify(LogIndex marker_index,
-                             const std::function<Status()>& check_cancelled) const;
-  // These are VerifyStoreFiles and ShardScrub::Step (recovery/integrity.h).
-  Status VerifyFiles(const std::function<Status()>& check_cancelled) const;
-  struct ScrubProgress {
-    uint64_t read_bytes = 0;
-    bool is_pass_complete = false;
-  };
+  // See ShardScrub::Step.
   StatusOr<ScrubProgress> Scrub(uint64_t bytes_max);
 
-  // For the classes in src/shard. The shard stays loaded while they hold the state.
+  // For the rest of src/shard. The shard stays loaded while they hold the state.
   std::shared_ptr<ShardState> loaded_state() const;  // Null if it is unloaded.
   StatusOr<std::shared_ptr<ShardState>> Load(Residency residency) const;
 
@@ -252,5 +198,17 @@ class Shard : public consensus::StateMachine {
   mutable BackgroundRunner indexer_;
   mutable BackgroundRunner loads_;
 };
+
+// Like Shard::Read, for a `call` that returns a StatusOr.
+template <typename Call>
+auto ReadOnce(const Shard& shard, const Call& call) {
+  decltype(call(std::declval<ShardReader&>())) result;
+  const Status status = shard.Read([&](ShardReader& reader) {
+    result = call(reader);
+    return result.status();
+  });
+  if (!status.ok()) result = status;
+  return result;
+}
 
 }  // namespace vectron::shard

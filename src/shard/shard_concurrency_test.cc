@@ -54,7 +54,7 @@ TEST_F(ShardConcurrencyTest, SearchNeverMissesConcurrentlyReplacedPoint) {
       SearchQuery query;
       query.vector = Vector(0);
       query.k = 5;
-      const auto found = shard_->Search(query, {.payload = with_payload});
+      const auto found = SearchIn(*shard_, query, {.payload = with_payload});
       if (!found.ok()) return;
       uint64_t count = 0;
       for (const ScoredRecord& hit : *found) count += hit.record.id == hot ? 1 : 0;
@@ -94,7 +94,7 @@ TEST_F(ShardConcurrencyTest, SearchReturnsKHitsDuringConcurrentDeletes) {
       SearchQuery query;
       query.vector = Vector(0);
       query.k = 10;
-      const auto found = shard_->Search(query, {.payload = true}, {});
+      const auto found = SearchIn(*shard_, query, {.payload = true}, {});
       if (!found.ok()) return;
       too_few_hits_count += found->size() == query.k ? 0 : 1;
       ++search_count;
@@ -131,7 +131,7 @@ TEST_F(ShardConcurrencyTest, HitScoreVectorAndPayloadComeFromSameVersion) {
       SearchQuery query;
       query.vector = Vector(0);
       query.k = 15;
-      const auto found = shard_->Search(query, {.payload = true, .vectors = with_vectors}, {});
+      const auto found = SearchIn(*shard_, query, {.payload = true, .vectors = with_vectors}, {});
       if (!found.ok()) return;
       for (const ScoredRecord& hit : *found) {
         const std::string x = std::to_string(static_cast<int>(hit.score));
@@ -171,7 +171,7 @@ TEST_F(ShardConcurrencyTest, ReadsAreBoundedByAppliedIndex) {
   Spawn("search", [&] {
     SearchQuery query;
     query.vector = Vector(0);
-    const auto found = shard_->Search(query, {});
+    const auto found = SearchIn(*shard_, query, {});
     const LogIndex stored = shard_->AppliedIndex();
     if (!found.ok() || found->empty()) return;
     too_new_count += index_of(found->front().score) > stored ? 1 : 0;
@@ -179,7 +179,8 @@ TEST_F(ShardConcurrencyTest, ReadsAreBoundedByAppliedIndex) {
   });
   Spawn("get", [&] {
     const LogIndex stored = shard_->AppliedIndex();
-    const auto found = shard_->Get(std::vector<PointId>{PointId(uint64_t{0})}, {.vectors = true});
+    const auto found =
+        GetFrom(*shard_, std::vector<PointId>{PointId(uint64_t{0})}, {.vectors = true});
     const LogIndex seen = shard_->AppliedIndex();
     if (!found.ok() || found->empty()) return;
     const LogIndex index = index_of(found->front().vectors[0].values[0]);
@@ -230,14 +231,15 @@ TEST_F(ShardConcurrencyTest, AllOperationsRunConcurrently) {
     SearchQuery query;
     query.vector = Vector(3);
     query.k = 10;
-    expect_ok(shard_->Search(query, kSelectAll).status());
+    expect_ok(SearchIn(*shard_, query, kSelectAll).status());
   });
   Spawn("scroll", [&] {
-    expect_ok(shard_->Scroll({.from = std::nullopt, .limit = 20}, kSelectAll).status());
-    expect_ok(shard_->Get(std::vector<PointId>{PointId(1), PointId("s2")}, kSelectAll).status());
+    expect_ok(ScrollIn(*shard_, {.from = std::nullopt, .limit = 20}, kSelectAll).status());
+    expect_ok(
+        GetFrom(*shard_, std::vector<PointId>{PointId(1), PointId("s2")}, kSelectAll).status());
     shard_->Stats();
-    shard_->IndexingBacklog();
-    shard_->CurrentStateHash();
+    shard_->backlog().scan_fraction;
+    shard_->applied().hash;
   });
   Spawn("index", [&] { shard_->DoIndexWork(8); });
   Spawn("flush", [&] {

@@ -10,7 +10,7 @@
 #include "base/budget.h"
 #include "base/coverage_mark.h"
 #include "base/logging.h"
-#include "shard/apply/write_stage.h"
+#include "shard/index/dense_index.h"
 #include "shard/index/index_stats.h"
 #include "shard/index/indexer.h"
 #include "storage/file_scrub.h"
@@ -168,8 +168,8 @@ StatusOr<std::shared_ptr<ShardState>> ShardLoader::Reopen(const std::string& pat
                                                           const ShardSummary& summary) const {
   // The state outlives the request that happens to need it first.
   const BudgetScope unlimited(nullptr);
-  VECTRON_ASSIGN_OR_RETURN(auto state,
-                           ShardState::Open(path, ShardState::Mode::kOpen, options_, environment_));
+  VECTRON_ASSIGN_OR_RETURN(
+      auto state, ShardState::Open(path, ShardState::Mode::kReopen, options_, environment_));
   state->RecordHashes(summary.recorded_hashes);
   MutexLock lock(state->apply_mutex);
   const ReadViewPtr view = state->view();
@@ -178,10 +178,8 @@ StatusOr<std::shared_ptr<ShardState>> ShardLoader::Reopen(const std::string& pat
                      fmt::format("{} is at log index {}, but was unloaded at {}", path,
                                  view->applied().value(), summary.durable.value()));
   }
-  if (summary.state.applied() == summary.durable) return state;
-  WriteStage stage(*view->store, view->state);
-  stage.SetApplied(summary.state.applied());
-  VECTRON_RETURN_IF_ERROR(state->Commit(&stage));
+  if (summary.state.applied() != summary.durable)
+    VECTRON_RETURN_IF_ERROR(state->SkipTo(summary.state.applied()));
   return state;
 }
 
@@ -220,11 +218,21 @@ Status ShardLoader::LoadIndexes(const Current& loaded) {
 
 Status ShardLoader::ReserveAndLoad(const Current& loaded) const {
   ShardState& state = *loaded.state;
-  const uint64_t bytes = std::max(loaded.summary->stats.index_bytes, IndexBytesOf(state));
+  uint64_t bytes = std::max(loaded.summary->stats.index_bytes, IndexBytesOf(state));
   if (bytes < options_.large_index_bytes) return LoadDenseIndexes(state);
   const TimePoint begin = environment_.runtime->Now();
   MemoryLimit* const memory = environment_.memory;
   MakeRoom(bytes);
+  // The checkpoints also have the points that were deleted since, perhaps to make the shard fit.
+  if (memory != nullptr && !memory->Fits(bytes) &&
+      state.view()->state.hash.point_count < loaded.summary->state.hash.point_count / 8 * 7) {
+    const IndexSet::Members members = state.indexes.members();
+    for (const IndexSet::Member& member : *members) {
+      if (member.index->definition().kind() == IndexDefinition::DENSE)
+        static_cast<DenseIndex&>(*member.index).StartOverUnlessLoaded();
+    }
+    bytes = IndexBytesOf(state);
+  }
   // An earlier attempt may have loaded a part.
   const uint64_t missing_bytes = bytes - std::min(bytes, state.indexes.memory_bytes());
   if (memory != nullptr) VECTRON_RETURN_IF_ERROR(memory->Reserve(missing_bytes));
@@ -280,8 +288,8 @@ bool ShardLoader::HasWork(const Current& loaded) {
   const ShardState& state = *loaded.state;
   if (!state.CheckServeable(*state.view()).ok() || !state.database().BackgroundError().ok())
     return true;
-  // The current view is the only one that loading brings back.
-  if (state.pinned_views.HasOlderThan(state.view()->applied())) return true;
+  // Loading brings back only the current view, and not its lease. A query can begin again.
+  if (state.pinned_views.IsInUse(state.view()->applied())) return true;
   if (!loaded.has_indexes()) return loaded.has_changes;
   return HasWorkForIndexer(state) || StatsOf(state).unindexed_vector_count > 0;
 }

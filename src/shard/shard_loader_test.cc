@@ -6,8 +6,10 @@
 #include <thread>
 
 #include "base/testing/eventually.h"
+#include "base/testing/manual_runtime.h"
 #include "shard/apply/command.h"
 #include "shard/recovery/compaction.h"
+#include "shard/shard_state.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {
@@ -23,6 +25,7 @@ class UnloadingTest : public ShardFixture {
 
   void Open() {
     ShardEnvironment environment = Environment();
+    environment.runtime = runtime_;
     environment.memory = &memory_;
     environment.make_room = [this](uint64_t bytes) { wanted_bytes_ = bytes; };
     Kill();
@@ -52,10 +55,12 @@ class UnloadingTest : public ShardFixture {
     SearchQuery query;
     query.vector.assign(8, 1);
     query.k = 3;
-    return shard_->Search(query, {}).status();
+    return SearchIn(*shard_, query, {}).status();
   }
   Residency residency() const { return shard_->usage().residency; }
 
+  testing::ManualRuntime manual_runtime_;
+  Runtime* runtime_ = &SystemRuntime();
   Random random_{1};
   uint64_t next_id_ = 0;
   DeclaredIndexes declared_;
@@ -68,11 +73,11 @@ TEST_F(UnloadingTest, DescribesItselfWithoutLoadingEvenAfterARestart) {
   Open();
   Fill();
   ASSERT_TRUE(Write(DeletePoints{{PointId(1)}}).ok());
-  ApplyEntry(EncodeFenceCommand({7, 9}, *shard_->descriptor(), nullptr));
+  ApplyEntry(EncodeFenceCommand({7, 9}, *shard_->applied().descriptor, nullptr));
   IndexAllVectors();
   const ShardStats before = shard_->Stats();
-  const StateHash hash = shard_->CurrentStateHash();
-  const GarbageStats garbage = shard_->garbage();
+  const StateHash hash = shard_->applied().hash;
+  const GarbageStats garbage = shard_->applied().garbage;
   Unload();
   for (int start = 0; start < 2; ++start, Open()) {
     shard_->Tick();
@@ -82,12 +87,12 @@ TEST_F(UnloadingTest, DescribesItselfWithoutLoadingEvenAfterARestart) {
     EXPECT_EQ(stats.vector_bytes, before.vector_bytes);
     EXPECT_GT(stats.index_bytes, before.index_bytes / 2);
     EXPECT_GT(stats.store_bytes, stats.vector_bytes / 2);
-    EXPECT_EQ(shard_->CurrentStateHash(), hash);
+    EXPECT_EQ(shard_->applied().hash, hash);
     EXPECT_EQ(shard_->DurableIndex(), last());
-    EXPECT_EQ(shard_->garbage(), garbage);
-    EXPECT_EQ(shard_->fence(), (Fence{7, 9}));
-    EXPECT_EQ(*shard_->descriptor(), options_.descriptor);
-    EXPECT_TRUE(shard_->IsWarm());
+    EXPECT_EQ(shard_->applied().garbage, garbage);
+    EXPECT_EQ(shard_->applied().fence, (Fence{7, 9}));
+    EXPECT_EQ(*shard_->applied().descriptor, options_.descriptor);
+    EXPECT_TRUE(shard_->usage().is_warm);
     EXPECT_EQ(residency(), Residency::kUnloaded);
   }
   ExpectEqualToModel();
@@ -109,12 +114,12 @@ TEST_F(UnloadingTest, ElectionsDoNotLoadItAndCountAsDurableOnlyOnceFlushed) {
 TEST_F(UnloadingTest, BackgroundWorkOpensOnlyTheStoreAndIsNoUse) {
   Open();
   Fill();
-  ApplyEntry(EncodeDescriptorCommand(shard_->descriptor()));
+  ApplyEntry(EncodeDescriptorCommand(shard_->applied().descriptor));
   Unload();
   const ShardStats before = shard_->Stats();
-  EXPECT_TRUE(shard_->Verify(last(), [] { return OkStatus(); }).ok());
-  EXPECT_TRUE(shard_->ScanForExpired({}, {}, PointId()).ok());
-  EXPECT_EQ(shard_->ExportSnapshot(dir_.Join("backup"))->point_count, 300u);
+  EXPECT_TRUE(VerifyShard(*shard_, last(), [] { return OkStatus(); }).ok());
+  EXPECT_TRUE(ScanForExpired(*shard_, {}, {}, PointId()).ok());
+  EXPECT_EQ(ExportSnapshot(*shard_, dir_.Join("backup"))->point_count, 300u);
   ASSERT_FALSE(shard_->Scrub(1)->is_pass_complete);
   EXPECT_FALSE(shard_->Unload().value());
   while (!shard_->Scrub(1 << 20).value().is_pass_complete) shard_->Tick();
@@ -159,11 +164,11 @@ TEST_F(UnloadingTest, BuildsAnIndexThatIsDeclaredMeanwhile) {
   OpenFillAndUnload();
   declared_.payload["n"] = {.type = PayloadType::kInteger};
   Open();
-  ASSERT_TRUE(Eventually([&] { return shard_->IsWarm(); }));
+  ASSERT_TRUE(Eventually([&] { return shard_->usage().is_warm; }));
   EXPECT_EQ(residency(), Residency::kLoaded);
   Unload();
   Open();
-  EXPECT_TRUE(shard_->IsWarm());
+  EXPECT_TRUE(shard_->usage().is_warm);
   EXPECT_EQ(residency(), Residency::kUnloaded);
 }
 
@@ -177,24 +182,92 @@ TEST_F(UnloadingTest, CompactsItsGarbage) {
   ASSERT_TRUE(compaction.Run().ok());
   EXPECT_FALSE(shard_->Unload().value());
   ASSERT_TRUE(compaction.Commit().ok());
-  EXPECT_TRUE(shard_->garbage().empty());
+  EXPECT_TRUE(shard_->applied().garbage.empty());
   ExpectEqualToModel();
 }
 
 TEST_F(UnloadingTest, LargeShardDefersSearchesAndVectorsUntilItFits) {
   options_.large_index_bytes = 1;
   OpenFillAndUnload();
+  const UpsertPoints write{{{PointId(1), {{"", {1}}}, ""}}};
   used_bytes_ = kLimitBytes;
   ASSERT_TRUE(Eventually(
       [&] { return Search().ToString().find("--memory-limit-bytes") != std::string::npos; }));
   EXPECT_EQ(ReasonOf(Search()), Reason::kUnavailable);
   EXPECT_GE(wanted_bytes_, shard_->Stats().index_bytes);
-  EXPECT_EQ(ReasonOf(shard_->CheckIndexesFit()), Reason::kUnavailable);
-  EXPECT_EQ(shard_->Get({{PointId(1)}}, {})->size(), 1u);
+  EXPECT_EQ(ReasonOf(shard_->CheckWritable(write)), Reason::kUnavailable);
+  EXPECT_EQ(GetFrom(*shard_, {{PointId(1)}}, {})->size(), 1u);
   EXPECT_EQ(Write(DeletePoints{{PointId(1)}}).value(), 1u);
   used_bytes_ = 0;
-  EXPECT_TRUE(shard_->CheckIndexesFit().ok());
+  EXPECT_TRUE(shard_->CheckWritable(write).ok());
   ASSERT_TRUE(Eventually([&] { return Search().ok(); }));
+  ExpectEqualToModel();
+}
+
+TEST_F(UnloadingTest, DeletesMakeAnUnloadedShardFit) {
+  options_.large_index_bytes = 1;
+  Open();
+  Fill(3'000);
+  Unload();
+  const uint64_t bytes = shard_->Stats().index_bytes;
+  for (used_bytes_ = memory_.high_watermark_bytes(); memory_.Fits(bytes / 2);)
+    used_bytes_ += bytes / 16;
+  EXPECT_EQ(ReasonOf(shard_->Load(Residency::kLoaded).status()), Reason::kMemoryFull);
+  DeletePoints most;
+  for (uint64_t id = 10; id < next_id_; ++id) most.ids.emplace_back(id);
+  ASSERT_TRUE(Write(most).ok());
+  ASSERT_TRUE(Eventually([&] { return Search().ok(); }));
+  ExpectEqualToModel();
+}
+
+TEST_F(UnloadingTest, StaysLoadedForAnExportButNotForAQuery) {
+  const auto pin = [&](ViewLease lease) {
+    return shard_->Read([](ShardReader&) { return OkStatus(); }, {}, lease);
+  };
+  OpenFillAndUnload();
+  ASSERT_TRUE(pin(ViewLease::kShort).ok());
+  Unload();
+  ASSERT_TRUE(Search().ok());
+  ASSERT_TRUE(pin(ViewLease::kLong).ok());
+  ASSERT_TRUE(Eventually([&] { return shard_->usage().is_warm; }));
+  EXPECT_FALSE(shard_->Unload().value());
+  ASSERT_TRUE(shard_->Close().ok());
+  EXPECT_EQ(residency(), Residency::kUnloaded);
+}
+
+TEST_F(UnloadingTest, AutomaticIndexesKeepTheirTenantAndTheirLastUse) {
+  runtime_ = &manual_runtime_;
+  const auto indexes = [&]() -> IndexSet& { return (*shard_->Load(Residency::kLoaded))->indexes; };
+  const auto request = [&](int number, std::string_view tenant) {
+    return indexes().Request(ValuesIndex(*PayloadPath::Parse("f" + std::to_string(number))),
+                             tenant);
+  };
+  Open();
+  Fill();
+  for (int number = 0; number < 8; ++number) ASSERT_NE(request(number, "greedy"), nullptr);
+  shard_->Tick();
+  Unload();
+  manual_runtime_.Advance(std::chrono::days(10));
+  EXPECT_EQ(request(8, "greedy"), nullptr);
+  const size_t count = indexes().members()->size();
+  request(0, "greedy")->was_used = true;
+  shard_->Tick();
+  Unload();
+  manual_runtime_.Advance(std::chrono::days(10));
+  indexes().DropUnusedIndexes();
+  EXPECT_EQ(indexes().members()->size(), count - 7);
+}
+
+TEST_F(UnloadingTest, PayloadEditsKeepTheCheckpoint) {
+  OpenFillAndUnload();
+  const auto checkpoints = FilesIn(StateDir(), ".vectors");
+  SetPayload edit;
+  edit.payload = R"({"seen":1})";
+  for (uint64_t id = 0; id < 30; ++id) edit.ids.emplace_back(id);
+  ASSERT_TRUE(Search().ok());
+  ASSERT_EQ(Write(edit).value(), 30u);
+  Unload();
+  EXPECT_EQ(FilesIn(StateDir(), ".vectors"), checkpoints);
   ExpectEqualToModel();
 }
 
@@ -203,7 +276,7 @@ TEST_F(UnloadingTest, OnlyALargeShardThatWasInUseIsLoadedAtTheNextStart) {
     options_.large_index_bytes = is_large ? 1 : UINT64_MAX;
     Open();
     Fill(10);
-    ASSERT_TRUE(Eventually([&] { return Search().ok() && shard_->IsWarm(); }));
+    ASSERT_TRUE(Eventually([&] { return Search().ok() && shard_->usage().is_warm; }));
     IndexAllVectors();
     ASSERT_TRUE(shard_->Close().ok());
     Open();

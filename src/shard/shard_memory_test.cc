@@ -73,7 +73,7 @@ TEST_F(ShardMemoryTest, MemoryChargedToSearchIsCappedByPointCount) {
         .vector = std::vector<float>(1024, 1), .k = UINT32_MAX, .offset = offset};
     const auto search_with = [&](size_t memory_bytes_max) {
       Budget budget({.memory_bytes_max = memory_bytes_max});
-      return RunWithBudget(&budget, [&] { return shard_->Search(query, {}); });
+      return RunWithBudget(&budget, [&] { return SearchIn(*shard_, query, {}); });
     };
     EXPECT_EQ(search_with(100'000).value().size(), 100u);
     EXPECT_EQ(ReasonOf(search_with(1'000).status()), Reason::kLimitExceeded);

@@ -1,6 +1,7 @@
 #include <gtest/gtest.h>
 
 #include "base/random.h"
+#include "shard/apply/applier.h"
 #include "shard/apply/command.h"
 #include "shard/testing/shard_fixture.h"
 
@@ -46,7 +47,7 @@ class ShardReplicaTest : public ShardFixture {
 
 TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptorFromLog) {
   Start();
-  EXPECT_FALSE(shard_->IsDescriptorInLog());
+  EXPECT_FALSE(shard_->applied().is_descriptor_in_log);
   AppendEntry("");  // a new leader's no-op entry
   AppendEntry("");
   AppendEntry(EncodeCommand(UpsertPoints{{{PointId(1), {{"small", {1, 2, 3}}}, ""}}},
@@ -54,11 +55,11 @@ TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptorFromLog) {
   AppendEntry(EncodeCommand(UpsertPoints{{{PointId(2), {{"small", {1, 2, 4}}}, ""}}},
                             {.range_version = 3}));
   Replay();
-  EXPECT_TRUE(shard_->IsDescriptorInLog());
+  EXPECT_TRUE(shard_->applied().is_descriptor_in_log);
 
   std::shared_ptr<Shard> other = OpenJoining();
-  EXPECT_EQ(other->descriptor(), nullptr);
-  const auto early_read = other->Get(std::vector<PointId>{PointId(1)}, {});
+  EXPECT_EQ(other->applied().descriptor, nullptr);
+  const auto early_read = GetFrom(*other, std::vector<PointId>{PointId(1)}, {});
   EXPECT_EQ(ReasonOf(early_read.status()), Reason::kUnavailable) << early_read.status();
   ASSERT_EQ(ApplyUpTo(other.get(), 2), OkStatus());
   other->RequestFlush();
@@ -69,8 +70,8 @@ TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptorFromLog) {
     ASSERT_EQ(ApplyUpTo(other.get(), last), OkStatus());
     EXPECT_EQ(other->AppliedIndex(), LogIndex(last));
   }
-  EXPECT_EQ(*other->descriptor(), options_.descriptor);
-  EXPECT_EQ(other->CurrentStateHash(), shard_->CurrentStateHash());
+  EXPECT_EQ(*other->applied().descriptor, options_.descriptor);
+  EXPECT_EQ(other->applied().hash, shard_->applied().hash);
   EXPECT_EQ(other->Stats().point_count, 2u);
 }
 
@@ -80,8 +81,8 @@ TEST_F(ShardReplicaTest, DescriptorOnlyEntryInitializesReplica) {
   Replay();
   const std::shared_ptr<Shard> other = OpenJoining();
   ASSERT_EQ(ApplyUpTo(other.get(), 1), OkStatus());
-  EXPECT_EQ(*other->descriptor(), options_.descriptor);
-  const auto found = other->Search({.vector_name = "small", .vector = {1, 2, 3}}, {});
+  EXPECT_EQ(*other->applied().descriptor, options_.descriptor);
+  const auto found = SearchIn(*other, {.vector_name = "small", .vector = {1, 2, 3}}, {});
   ASSERT_TRUE(found.ok()) << found.status();
   EXPECT_TRUE(found->empty());
 }
@@ -101,7 +102,7 @@ TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptorFromSnapshot) {
   ASSERT_TRUE(shard_->SaveSnapshot(dir).ok());
   std::shared_ptr<Shard> other = OpenJoining();
   ASSERT_EQ(other->RestoreSnapshot(dir), OkStatus());
-  EXPECT_EQ(*other->descriptor(), options_.descriptor);
+  EXPECT_EQ(*other->applied().descriptor, options_.descriptor);
   ExpectEqualToModel(*other);
   ASSERT_TRUE(Upsert({MakePoint(PointId(51), &random)}).ok());
   ASSERT_EQ(ApplyUpTo(other.get(), 51), OkStatus());
@@ -127,9 +128,10 @@ TEST_F(ShardReplicaTest, WriteWithWrongRangeVersionHasNoEffect) {
   // applied. The fourth is a duplicate and gets the third's result.
   ASSERT_TRUE((*applied)[2].ok()) << (*applied)[2].status();
   EXPECT_EQ(*DecodeWriteResult(*(*applied)[3]), 1u);
-  EXPECT_EQ(shard_->Get(std::vector<PointId>{PointId(1)}, {})->front().version, 3u);
-  EXPECT_EQ(shard_->CheckRoute(3), OkStatus());
-  EXPECT_EQ(ReasonOf(shard_->CheckRoute(2)), Reason::kStaleEpoch);
+  EXPECT_EQ(GetFrom(*shard_, std::vector<PointId>{PointId(1)}, {})->front().version, 3u);
+  EXPECT_EQ(CheckRangeVersion(options_.shard, shard_->applied().descriptor, 3), OkStatus());
+  EXPECT_EQ(ReasonOf(CheckRangeVersion(options_.shard, shard_->applied().descriptor, 2)),
+            Reason::kStaleEpoch);
 }
 
 // Each write carries the version of the cluster metadata in which its collection was looked up, and
@@ -157,7 +159,7 @@ TEST_F(ShardReplicaTest, AFenceRejectsOlderWritesAndSurvivesARestart) {
   MakeDurable();
   Kill();
   Start();
-  EXPECT_EQ(shard_->fence(), (Fence{5, 8}));
+  EXPECT_EQ(shard_->applied().fence, (Fence{5, 8}));
 }
 
 TEST_F(ShardReplicaTest, AnUnknownOperationStopsTheReplica) {

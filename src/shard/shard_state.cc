@@ -52,6 +52,7 @@ StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, 
   Store::Options store_options{.dir = path + "/store",
                                .write_buffer_bytes = options.write_buffer_bytes,
                                .create_if_missing = mode == Mode::kCreate,
+                               .allows_read_only = mode == Mode::kReopen,
                                .cache = environment.pages};
   if (!options.is_joining) {
     store_options.descriptor = std::make_shared<const ShardDescriptor>(options.descriptor);
@@ -137,6 +138,15 @@ Status ShardState::Commit(WriteStage* stage) {
     filled_at_ = state.applied().value();
   RecordHashes(stage->recorded_hashes());
   Publish(before->store, state, live);
+  return OkStatus();
+}
+
+Status ShardState::SkipTo(LogIndex index) {
+  const ReadViewPtr before = view();
+  WriteStage stage(*before->store, before->state);
+  stage.SetApplied(index);
+  if (!database().is_read_only()) return Commit(&stage);
+  Publish(before->store, stage.state(), before->live);
   return OkStatus();
 }
 
@@ -271,7 +281,7 @@ std::optional<StateHash> ShardState::HashAt(LogIndex marker_index) const {
   return std::nullopt;
 }
 
-StateHash ShardState::LastRecordedHash() const {
+StateHash ShardState::marker_hash() const {
   MutexLock lock(mutex_);
   return recorded_hashes_.empty() ? StateHash() : recorded_hashes_.back();
 }

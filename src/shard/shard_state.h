@@ -35,6 +35,7 @@ class ShardState {
   enum class Mode {
     kCreate,
     kOpen,
+    kReopen,  // After unloading, so nothing is to replay. On a full disk, the store is read-only.
     kFromSnapshot,  // A snapshot from another replica. Fully verified before use.
   };
   // All indexes start behind, except those that have nothing to index.
@@ -62,6 +63,8 @@ class ShardState {
   Status Commit(WriteStage* stage) ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex);
   // Stores a descriptor, and deletes the vectors of the fields that it lacks.
   Status ChangeDescriptor(ShardDescriptorPtr descriptor) ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex);
+  // Counts the entries up to `index`, which have no commands, as applied.
+  Status SkipTo(LogIndex index) ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex);
   // Call after indexes were added, dropped, merged or made current.
   void PublishIndexes() ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex);
 
@@ -79,11 +82,11 @@ class ShardState {
   Status CheckServeable(const ReadView& view) const;
 
   // Returns the hash that was recorded at log index `marker_index` for a consistency check (see
-  // Shard::Verify). Only the most recent hashes are kept, and only in memory.
+  // VerifyShard). Only the most recent hashes are kept, and only in memory.
   std::optional<StateHash> HashAt(LogIndex marker_index) const;
   std::vector<StateHash> RecordedHashes() const;
   void RecordHashes(std::span<const StateHash> hashes);
-  StateHash LastRecordedHash() const;  // Has index 0 if there is none.
+  StateHash marker_hash() const;  // The last one. Has index 0 if there is none.
   // The log index at which the target of a resharding got its last feed, or 0 if that was before
   // Open or is yet to come.
   LogIndex filled_at() const { return LogIndex(filled_at_.load()); }

@@ -13,6 +13,10 @@ namespace vectron::shard {
 
 // All that a shard keeps in memory while it is unloaded (shard_loader.h).
 struct ShardSummary {
+  StateHash marker_hash() const {
+    return recorded_hashes.empty() ? StateHash() : recorded_hashes.back();
+  }
+
   ShardDescriptorPtr descriptor;  // Not null.
   StoreState state;               // Without `last_write` and the counts by vector field.
   // The applied index of the store. Later entries, up to state.applied(), had no command.

@@ -36,7 +36,7 @@ class ShardTest : public ShardFixture {
   }
 
   StatusOr<std::vector<ScoredRecord>> Search(SearchQuery query, const Select& select = {}) {
-    return shard_->Search(query, select);
+    return SearchIn(*shard_, query, select);
   }
   SearchQuery QueryNear(float x, uint32_t k = 3) {
     SearchQuery query;
@@ -45,7 +45,7 @@ class ShardTest : public ShardFixture {
     return query;
   }
   Record GetOne(PointId id) {
-    const auto records = shard_->Get(std::vector<PointId>{id}, kSelectAll);
+    const auto records = GetFrom(*shard_, std::vector<PointId>{id}, kSelectAll);
     EXPECT_TRUE(records.ok()) << records.status();
     EXPECT_EQ(records->size(), 1u);
     return records->empty() ? Record{} : records->front();
@@ -56,7 +56,7 @@ TEST_F(ShardTest, PointIsReadBackBitForBitAndIsSearchable) {
   Point point{PointId(7), {DefaultVector(-0.0f, 1e-42f), SmallVector(1, 2, 3)}, "{ \"a\" : 1.50 }"};
   point.vectors[0].values[2] = std::numeric_limits<float>::denorm_min();
   EXPECT_EQ(*Upsert({point}), 1u);
-  EXPECT_TRUE(shard_->Serveable());
+  EXPECT_TRUE(shard_->applied().descriptor != nullptr);
   const Record record = GetOne(PointId(7));
   EXPECT_EQ(record.version, 1u);
   EXPECT_EQ(record.payload, point.payload);
@@ -76,10 +76,10 @@ TEST_F(ShardTest, SearchFindsPointsBeforeAndAfterIndexing) {
   ASSERT_TRUE(Upsert(points).ok());
   EXPECT_EQ(shard_->Stats().unindexed_vector_count, 50u);
   EXPECT_THAT(Ids(*Search(QueryNear(20.1f))), ElementsAre(20, 21, 19));
-  EXPECT_GT(shard_->IndexingBacklog(), 0);
+  EXPECT_GT(shard_->backlog().scan_fraction, 0);
   IndexAllVectors();
   EXPECT_EQ(shard_->Stats().indexed_vector_count, 50u);
-  EXPECT_EQ(shard_->IndexingBacklog(), 0);
+  EXPECT_EQ(shard_->backlog().scan_fraction, 0);
   EXPECT_THAT(Ids(*Search(QueryNear(20.1f))), ElementsAre(20, 21, 19));
 }
 
@@ -231,7 +231,7 @@ TEST_F(ShardTest, DeleteIgnoresMissingIdsAndCountsDeletedPoints) {
   EXPECT_EQ(*Write(DeletePoints{{PointId(2), PointId(3), PointId(2)}}), 1u);
   EXPECT_EQ(*Write(DeletePoints{{PointId(3)}}), 0u);
   EXPECT_THAT(Ids(*Search(QueryNear(2))), ElementsAre(1));
-  EXPECT_TRUE(shard_->Get(std::vector<PointId>{PointId(2)}, kSelectAll)->empty());
+  EXPECT_TRUE(GetFrom(*shard_, std::vector<PointId>{PointId(2)}, kSelectAll)->empty());
   ASSERT_TRUE(Upsert({{PointId(2), {DefaultVector(7)}, ""}}).ok());
   ExpectEqualToModel();
 }
@@ -371,12 +371,12 @@ TEST_F(ShardTest, ScrollOrdersIntegerIdsBeforeStringIds) {
   }
   ASSERT_TRUE(Upsert(points).ok());
   ExpectEqualToModel();
-  const auto page = *shard_->Scroll({.from = PointId(3), .limit = 4}, {});
+  const auto page = *ScrollIn(*shard_, {.from = PointId(3), .limit = 4}, {});
   ASSERT_EQ(page.records.size(), 4u);
   EXPECT_EQ(page.records[0].id, PointId(300));
   EXPECT_EQ(page.records[3].id, PointId("2"));
   EXPECT_EQ(page.next, PointId("a"));
-  const auto rest = *shard_->Scroll({.from = page.next, .limit = 3}, {});
+  const auto rest = *ScrollIn(*shard_, {.from = page.next, .limit = 3}, {});
   EXPECT_EQ(rest.records.size(), 3u);
   EXPECT_EQ(rest.records[2].id, PointId(long_id));
   EXPECT_EQ(rest.next, std::nullopt);
@@ -462,7 +462,7 @@ TEST_F(ShardTest, SearchByExamplesSupportsPagingAndFilter) {
   query.params.set_explain(true);
   SearchExplanation explanation;
   // The point with id x scores (x - 2)^2 - (x - 12)^2 = 20 x - 140.
-  auto found = shard_->Search(query, {.payload = true}, {}, &explanation);
+  auto found = SearchIn(*shard_, query, {.payload = true}, {}, &explanation);
   ASSERT_TRUE(found.ok()) << found.status();
   EXPECT_THAT(Ids(*found), ElementsAre(19, 17, 15));
   EXPECT_FLOAT_EQ(found->front().score, 240);
@@ -512,8 +512,9 @@ TEST_F(ShardTest, ConditionalWriteSkipsPointsModifiedAfterGivenLogIndex) {
     return *DecodeWriteResult(*applied->front());
   };
   EXPECT_EQ(write(SetPayload{ids, R"({"seen":1})"}), 1u);
-  EXPECT_EQ(shard_->Get(ids, kSelectAll)->at(0).payload.find("seen") == std::string::npos, false);
-  EXPECT_EQ(shard_->Get(ids, kSelectAll)->at(1).payload.find("seen"), std::string::npos);
+  EXPECT_EQ(GetFrom(*shard_, ids, kSelectAll)->at(0).payload.find("seen") == std::string::npos,
+            false);
+  EXPECT_EQ(GetFrom(*shard_, ids, kSelectAll)->at(1).payload.find("seen"), std::string::npos);
   // The SetPayload above rewrote point 1, so it is now skipped too.
   EXPECT_EQ(write(DeletePoints{ids}), 0u);
   EXPECT_EQ(write(DeletePoints{{PointId(3)}}), 1u);
@@ -526,21 +527,21 @@ TEST_F(ShardTest, VerifyReturnsHashRecordedAtGivenLogIndex) {
   const auto check_cancelled = [] { return OkStatus(); };
   Random random(1);
   ASSERT_TRUE(Upsert({MakePoint(PointId(1), &random), MakePoint(PointId(2), &random)}).ok());
-  const StateHash before = shard_->CurrentStateHash();
-  log_.push_back({{}, EncodeDescriptorCommand(shard_->descriptor())});
+  const StateHash before = shard_->applied().hash;
+  log_.push_back({{}, EncodeDescriptorCommand(shard_->applied().descriptor)});
   const LogIndex marker_index = last();
   ASSERT_TRUE(ApplyLog(marker_index.value(), marker_index.value()).ok());
   ASSERT_TRUE(Write(DeletePoints{{PointId(1)}}).ok());
-  const auto marked = shard_->Verify(marker_index, check_cancelled);
+  const auto marked = VerifyShard(*shard_, marker_index, check_cancelled);
   ASSERT_TRUE(marked.ok()) << marked.status();
   EXPECT_EQ(marked->index, marker_index);
   EXPECT_EQ(marked->point_count, 2u);
   EXPECT_EQ(marked->low, before.low);
-  EXPECT_NE(marked->low, shard_->CurrentStateHash().low);
+  EXPECT_NE(marked->low, shard_->applied().hash.low);
 
-  EXPECT_EQ(ReasonOf(shard_->Verify(last(), check_cancelled).status()), Reason::kUnavailable);
+  EXPECT_EQ(ReasonOf(VerifyShard(*shard_, last(), check_cancelled).status()), Reason::kUnavailable);
   const auto cancelled = [] { return MakeError(Reason::kCancelled, "cancelled by test"); };
-  EXPECT_EQ(ReasonOf(shard_->Verify(marker_index, cancelled).status()), Reason::kCancelled);
+  EXPECT_EQ(ReasonOf(VerifyShard(*shard_, marker_index, cancelled).status()), Reason::kCancelled);
 }
 
 TEST_F(ShardTest, VerifyDetectsModifiedRecord) {
@@ -561,9 +562,9 @@ TEST_F(ShardTest, VerifyDetectsModifiedRecord) {
     ASSERT_TRUE((*store)->database().Flush().ok());
   }
   Start();
-  log_.push_back({{}, EncodeDescriptorCommand(shard_->descriptor())});
+  log_.push_back({{}, EncodeDescriptorCommand(shard_->applied().descriptor)});
   ASSERT_TRUE(ApplyLog(last().value(), last().value()).ok());
-  const auto corrupted = shard_->Verify(last(), [] { return OkStatus(); });
+  const auto corrupted = VerifyShard(*shard_, last(), [] { return OkStatus(); });
   EXPECT_EQ(ReasonOf(corrupted.status()), Reason::kCorruption) << corrupted.status();
   // Verify reports the mismatch but does not take this replica out of service, because the other
   // replicas may have the same mismatch.

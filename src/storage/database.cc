@@ -71,6 +71,10 @@ class Database::Listener : public rocksdb::EventListener {
     const Status error = FromRocksStatus(*status, dir_);
     VECTRON_LOG_ERROR("{}; writes are rejected until this is resolved",
                       std::string_view(error.message().data(), error.message().size()));
+    SetError(error);
+  }
+
+  void SetError(const Status& error) {
     MutexLock lock(mutex_);
     error_ = error;
     changed_.NotifyAll();
@@ -242,9 +246,17 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const DatabaseOptions& option
   if (std::string id; !rocksdb::ReadFileToString(shared.env_, identity_path, &id).ok())
     shared.env_->DeleteFile(identity_path).PermitUncheckedError();
   rocks.max_open_files = shared.open_files_->Reserve();
-  const rocksdb::Status opened = database->OpenFamilies(rocks);
+  rocksdb::Status opened = database->OpenFamilies(rocks);
+  if (const Status error = database->FromRocks(opened);
+      options.allows_read_only && ReasonOf(error) == Reason::kDiskFull) {
+    database->is_read_only_ = true;
+    database->listener_->SetError(error);
+    opened = database->OpenFamilies(rocks);
+  }
   if (opened.ok()) {
-    shared.open_files_->Add(database->db_.get(), rocks.max_open_files);
+    // A change of the limit would write a file.
+    if (!database->is_read_only_)
+      shared.open_files_->Add(database->db_.get(), rocks.max_open_files);
     VECTRON_RETURN_IF_ERROR(database->CheckFiles());
     return database;
   }
@@ -308,7 +320,9 @@ rocksdb::Status Database::OpenFamilies(const rocksdb::DBOptions& rocks) {
   for (const Family family : families) descriptors.push_back(FamilyDescriptor(family));
   std::vector<rocksdb::ColumnFamilyHandle*> handles;
   rocksdb::DB* db = nullptr;
-  const rocksdb::Status opened = rocksdb::DB::Open(rocks, options_.dir, descriptors, &handles, &db);
+  const rocksdb::Status opened =
+      is_read_only_ ? rocksdb::DB::OpenForReadOnly(rocks, options_.dir, descriptors, &handles, &db)
+                    : rocksdb::DB::Open(rocks, options_.dir, descriptors, &handles, &db);
   db_.reset(db);
   SetHandles(families, handles);
   return opened;
@@ -363,6 +377,7 @@ Status Database::FromRocks(const rocksdb::Status& status) const {
 }
 
 Status Database::Write(WriteBatch& batch, Sync sync) {
+  if (is_read_only_) return BackgroundError();
   const bool uses_wal = options_.durability == Durability::kWriteAheadLog;
   VECTRON_CHECK(uses_wal || sync == Sync::kNo);
   rocksdb::WriteOptions options;
@@ -526,7 +541,7 @@ class DeletionPause {
 // tables itself, but not those of blob files.
 Status Database::CheckFiles() const {
   const DeletionPause pause(db_.get());
-  if (!pause.status().ok()) return FromRocks(pause.status());
+  if (!pause.status().ok() && !is_read_only_) return FromRocks(pause.status());
   VECTRON_ASSIGN_OR_RETURN(const std::vector<StoredFile> files, ListFiles());
   for (const StoredFile& file : files) {
     uint64_t size_bytes = 0;
@@ -653,6 +668,7 @@ void Database::DisableManualCompactions() { db_->DisableManualCompaction(); }
 Status Database::BackgroundError() const { return listener_->error(); }
 
 Status Database::Resume() {
+  if (is_read_only_) return BackgroundError();
   const rocksdb::Status resumed = db_->Resume();
   if (!resumed.ok()) return FromRocks(resumed);
   listener_->ClearError();

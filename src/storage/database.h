@@ -87,6 +87,8 @@ struct DatabaseOptions {
   size_t wal_bytes_max = 256 << 20;
   // If false, Open returns NOT_FOUND when `dir` has no database.
   bool create_if_missing = true;
+  // Opening writes to the disk. If that is full, open for reads only, instead of failing.
+  bool allows_read_only = false;
 };
 
 enum class Sync { kNo, kYes };
@@ -236,6 +238,8 @@ class Database {
   Database& operator=(const Database&) = delete;
 
   const std::string& dir() const { return options_.dir; }
+  // If true, BackgroundError() is DISK_FULL until the database is opened again.
+  bool is_read_only() const { return is_read_only_; }
 
   // Creates the families deferred by DatabaseOptions::create_families_lazily. A no-op if they
   // exist.
@@ -334,6 +338,7 @@ class Database {
   const std::shared_ptr<SharedResources> resources_;
   std::shared_ptr<Listener> listener_;
   std::unique_ptr<rocksdb::DB> db_;
+  bool is_read_only_ = false;  // Constant after Open.
 
   // Held while creating families and while flushing. A flush that missed a newly created family
   // would make only part of a batch durable.

@@ -27,8 +27,10 @@ bool IsMissing(const rocksdb::Status& status) {
 
 void FileScrub::BufferDeleter::operator()(char* buffer) const { std::free(buffer); }
 
-StatusOr<std::unique_ptr<FileScrub>> FileScrub::Begin(const Database& database) {
+StatusOr<std::unique_ptr<FileScrub>> FileScrub::Begin(
+    const Database& database, const std::function<bool(const std::string& path)>& skips) {
   VECTRON_ASSIGN_OR_RETURN(std::vector<StoredFile> files, database.ListFiles());
+  if (skips) std::erase_if(files, [&](const StoredFile& file) { return skips(file.path); });
   return std::unique_ptr<FileScrub>(new FileScrub(database, std::move(files)));
 }
 

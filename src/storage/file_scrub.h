@@ -1,7 +1,9 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "base/error.h"
@@ -23,8 +25,9 @@ namespace vectron::storage {
 // thread-safe.
 class FileScrub {
  public:
-  // `database` must outlive the scrub.
-  static StatusOr<std::unique_ptr<FileScrub>> Begin(const Database& database);
+  // `database` must outlive the scrub. Leaves out the files for which `skips` returns true.
+  static StatusOr<std::unique_ptr<FileScrub>> Begin(
+      const Database& database, const std::function<bool(const std::string& path)>& skips = {});
   ~FileScrub();
 
   struct StepResult {

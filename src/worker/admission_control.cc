@@ -13,7 +13,7 @@ namespace vectron::worker {
 namespace {
 
 // A shard's backlog is its number of unindexed vectors divided by the maximum allowed (see
-// Shard::IndexingBacklog). Inserts are delayed once the backlog reaches this value.
+// IndexingBacklog::scan_fraction). Inserts are delayed once the backlog reaches this value.
 constexpr double kThrottleBacklogMin = 0.5;
 
 // Limits on how long an insert waits for indexing. Clients commonly time out after five seconds.

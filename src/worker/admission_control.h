@@ -48,9 +48,9 @@ class AdmissionControl {
   Status CheckDiskSpace(DiskSpaceUse use) const { return disk_space_.Check(use); }
 
   // Returns the delay for an insert. `backlog` is the shard's number of unindexed vectors divided
-  // by the limit (Shard::IndexingBacklog). The delay is zero up to a backlog of 0.5 and then grows
-  // linearly to delay_max. Returns OVERLOADED if the backlog is at least 1, or if the delay would
-  // exceed `deadline`.
+  // by the limit (IndexingBacklog::scan_fraction). The delay is zero up to a backlog of 0.5 and
+  // then grows linearly to delay_max. Returns OVERLOADED if the backlog is at least 1, or if the
+  // delay would exceed `deadline`.
   StatusOr<Duration> ComputeWriteDelay(double backlog, Deadline deadline) const;
 
   // Returns whether inserts into a shard with this backlog would be delayed or made to wait.
@@ -60,7 +60,7 @@ class AdmissionControl {
   // writes hardly wait, so a load does not stall other clients.
   TimePoint ComputeWaitEnd(size_t point_count, Deadline deadline) const;
   // Returns how long an insert should wait before it calls this function again, or zero if it may
-  // proceed. `unindexed_count` is Shard::UnindexedVectorCount.
+  // proceed. `unindexed_count` is IndexingBacklog::vector_count.
   Duration ComputeWait(uint64_t unindexed_count, TimePoint wait_end) const;
 
   // Runs `write` after `delay`, or drops it at shutdown. Returns OVERLOADED, without running it, if

@@ -166,8 +166,8 @@ void ClusterLink::ScheduleReplicaCheck() {
 
 // A shard's fence is the minimum cluster map version that the shard accepts in a request.
 void ClusterLink::CommitFence(const HostedShard& hosted) {
-  if (hosted.shard->fence().version() >= hosted.info.fence.version()) return;
-  const shard::ShardDescriptorPtr descriptor = hosted.shard->descriptor();
+  if (hosted.shard->applied().fence.version() >= hosted.info.fence.version()) return;
+  const shard::ShardDescriptorPtr descriptor = hosted.shard->applied().descriptor;
   if (descriptor == nullptr || !fences_in_flight_.insert(hosted.info.id).second) return;
   // Adding or removing a vector field raises the fence, so the fence command also carries the
   // collection's vector fields. They are sent even if the shard already has the same fields,
@@ -197,7 +197,7 @@ Duration ClusterLink::CheckReplicas() {
     if (status->is_leader) CommitFence(*hosted);
     is_resharding |= hosted->is_resharding();
     if (status->is_leader) {
-      const internal::ReshardingState state = hosted->shard->resharding();
+      const internal::ReshardingState state = hosted->shard->applied().resharding;
       if (hosted->is_resharding() || state.feed_start() != 0 || state.is_filling())
         environment_.resharder->Wake(hosted->info.id);
     }
@@ -233,8 +233,7 @@ std::vector<cluster::Tombstone> ClusterLink::DestroyedReplicas() const {
 
 ClusterLink::ReplicaSummary ClusterLink::SummaryOf(const HostedShard& hosted,
                                                    const consensus::GroupStatus& status) const {
-  const shard::Shard& shard = *hosted.shard;
-  const internal::ReshardingState resharding = shard.resharding();
+  const shard::AppliedState state = hosted.shard->applied();
   // A new or recovered replica has the earlier points once it has applied the entry that added it.
   const bool is_member =
       status.applied >= status.membership_index &&
@@ -244,10 +243,10 @@ ClusterLink::ReplicaSummary ClusterLink::SummaryOf(const HostedShard& hosted,
           .term = status.term,
           .conf_version = ReachedConfVersion(hosted.info, status),
           .is_stalled = status.is_stalled,
-          .fence_version = shard.fence().version(),
-          .is_warm = is_member && shard.Serveable() && shard.IsWarm(),
-          .is_filled = resharding.is_filled() && shard.IsFillDurable(),
-          .is_sealed = resharding.handover().is_sealed(),
+          .fence_version = state.fence.version(),
+          .is_warm = is_member && state.descriptor != nullptr && hosted.shard->usage().is_warm,
+          .is_filled = state.resharding.is_filled() && state.is_fill_durable,
+          .is_sealed = state.resharding.handover().is_sealed(),
           .has_caught_up = environment_.resharder->ReportOf(hosted.info.id).has_caught_up};
 }
 

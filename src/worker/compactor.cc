@@ -115,8 +115,8 @@ void Compactor::Tick() {
   bool has_work = now - log_clean_at_ >= kDiscardedEntriesPurgeDelay;
   std::map<ShardId, Replica> previous = std::exchange(replicas_, {});
   for (const HostedShardPtr& hosted : environment_.table->All()) {
-    const shard::GarbageStats garbage = hosted->shard->garbage();
-    if (garbage.empty() || !hosted->shard->Serveable()) continue;
+    const shard::GarbageStats garbage = hosted->shard->applied().garbage;
+    if (garbage.empty()) continue;
     Replica& replica = replicas_[hosted->info.id] = previous[hosted->info.id];
     const ShardStats stats = hosted->shard->Stats();
     const CompactionSchedule::ReplicaStats replica_stats{
@@ -237,7 +237,7 @@ void Compactor::Finish(const std::vector<std::unique_ptr<Job>>& jobs) {
   }
   for (const std::unique_ptr<Job>& job : jobs) {
     job->status.Update(purged);
-    if (job->status.ok()) record_bytes += job->hosted->shard->garbage().record_bytes;
+    if (job->status.ok()) record_bytes += job->hosted->shard->applied().garbage.record_bytes;
     if (job->status.ok()) job->status = job->compaction->Commit();
     if (job->status.ok()) {
       completed_.Increment();

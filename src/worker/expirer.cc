@@ -60,7 +60,7 @@ bool Expirer::IsDue(const HostedShard& hosted, const std::optional<Finding>& las
   if (cutoff.time_s == INT64_MIN && cutoff.index == LogIndex()) return false;
   // A scan would load the shard.
   const bool has_nothing_to_report = !last.has_value() || last->unreadable_time_count == 0;
-  if (has_nothing_to_report && hosted.shard->CurrentStateHash().point_count == 0) return false;
+  if (has_nothing_to_report && hosted.shard->applied().hash.point_count == 0) return false;
   if (last.has_value() && last->rule == hosted.expiry) {
     if (environment_.runtime->Now() < last->pause_end) return false;
     // With a field, a new point can expire at any time.
@@ -70,7 +70,7 @@ bool Expirer::IsDue(const HostedShard& hosted, const std::optional<Finding>& las
     if (cutoff.time_s < next.time_s && cutoff.index < next.index && !may_have_new) return false;
   }
   const auto group = environment_.host->GetStatus(hosted.group());
-  return group.ok() && group->is_leader && hosted.CheckOwnsRange().ok();
+  return group.ok() && group->is_leader && hosted.CheckOwnsRange(hosted.shard->applied()).ok();
 }
 
 StatusOr<Expirer::Finding> Expirer::Expire(const HostedShard& hosted,
@@ -89,7 +89,7 @@ StatusOr<Expirer::Finding> Expirer::Expire(const HostedShard& hosted,
     if (is_stopping_) return ShuttingDown();
     const TimePoint start = clock.Now();
     VECTRON_ASSIGN_OR_RETURN(shard::ExpiryScan scan,
-                             hosted.shard->ScanForExpired(hosted.expiry, cutoff, *from));
+                             shard::ScanForExpired(*hosted.shard, hosted.expiry, cutoff, *from));
     scan_time += clock.Now() - start;
     next = {std::min(next.time_s, scan.next_cutoff.time_s),
             std::min(next.index, scan.next_cutoff.index)};
@@ -126,7 +126,8 @@ StatusOr<uint64_t> CountExpired(const shard::Shard& shard, const model::Expiry& 
   const shard::ExpiryCutoff cutoff{int64_t{time.LatestSeconds()} + kAtOnceSeconds - ttl_s};
   uint64_t count = 0;
   for (std::optional<PointId> from = PointId(); from.has_value();) {
-    VECTRON_ASSIGN_OR_RETURN(shard::ExpiryScan scan, shard.ScanForExpired(rule, cutoff, *from));
+    VECTRON_ASSIGN_OR_RETURN(shard::ExpiryScan scan,
+                             shard::ScanForExpired(shard, rule, cutoff, *from));
     count += scan.expired.size();
     from = std::move(scan.next);
   }

@@ -11,7 +11,9 @@
 #include "base/atomic_file.h"
 #include "base/logging.h"
 #include "base/responder.h"
+#include "base/retry_window.h"
 #include "base/sha256.h"
+#include "shard/recovery/snapshot.h"
 #include "shard/recovery/snapshot_store.h"
 #include "storage/file.h"
 #include "storage/files.h"
@@ -40,6 +42,13 @@ StatusOr<std::vector<std::string>> ListFilesUnder(const std::string& dir) {
   if (error) return Internal(fmt::format("cannot list {}: {}", dir, error.message()));
   std::sort(paths.begin(), paths.end());
   return paths;
+}
+
+// Returns a text that is the same for all hard links of a shard's file, until it is modified.
+std::string VersionOf(const std::filesystem::path& path) {
+  std::error_code error;  // The size is then -1, which no hashed file has.
+  return fmt::format("{} {} {}", path.filename().string(), std::filesystem::file_size(path, error),
+                     std::filesystem::last_write_time(path, error).time_since_epoch().count());
 }
 
 }  // namespace
@@ -148,6 +157,11 @@ Status FileTransfers::Export(const cluster::FileTransferRequest& request,
                              cluster::FileTransferResponse* response) {
   const std::string dir = DirOf(request.transfer_id);
   VECTRON_RETURN_IF_ERROR(MakeDirectories(options_.dir));
+  HashedFiles known;
+  {
+    MutexLock lock(mutex_);
+    known = hashed_files_[request.route.shard];
+  }
   {
     VECTRON_ASSIGN_OR_RETURN(const HostedShardPtr hosted, FindShard(request.route.shard));
     // The exported shard must have the vector fields that the requesting backup job expects. Take
@@ -155,7 +169,7 @@ Status FileTransfers::Export(const cluster::FileTransferRequest& request,
     // newer than the job's copy.
     VECTRON_ASSIGN_OR_RETURN(const shard::ShardDescriptor expected,
                              shard::DecodeDescriptor(request.data));
-    const shard::ShardDescriptorPtr descriptor = hosted->shard->descriptor();
+    const shard::ShardDescriptorPtr descriptor = hosted->shard->applied().descriptor;
     if (descriptor == nullptr || !shard::MatchesVectorFields(*descriptor, expected.vectors)) {
       return MakeError(Reason::kUnavailable,
                        "the shard's vector fields differ from those of its collection");
@@ -163,24 +177,42 @@ Status FileTransfers::Export(const cluster::FileTransferRequest& request,
     // Only the vector indexes need disk space, because the export hard-links the RocksDB files.
     VECTRON_RETURN_IF_ERROR(storage::RequireFreeSpace(
         options_.dir, hosted->shard->Stats().index_bytes + options_.disk_reserve_bytes));
-    VECTRON_ASSIGN_OR_RETURN(const shard::StateHash saved, hosted->shard->ExportSnapshot(dir));
+    VECTRON_ASSIGN_OR_RETURN(
+        const shard::StateHash saved,
+        shard::ExportSnapshot(
+            *hosted->shard, dir,
+            {.is_verified =
+                 [&](const std::string& path) { return known.contains(VersionOf(path)); },
+             .check_cancelled = [&] { return CheckActive(request); }}));
     if (saved.index < request.read.min_index) {
       return MakeError(Reason::kUnavailable, "the replica was reopened during the export");
     }
     // A sealed shard may lack writes that its successors have acknowledged.
-    VECTRON_RETURN_IF_ERROR(hosted->CheckOwnsRange());
-    if (!shard::HasSameVectorFields(*descriptor, *hosted->shard->descriptor())) {
+    VECTRON_RETURN_IF_ERROR(hosted->CheckOwnsRange(hosted->shard->applied()));
+    if (!shard::HasSameVectorFields(*descriptor, *hosted->shard->applied().descriptor)) {
       return MakeError(Reason::kUnavailable, "the shard's vector fields changed during the export");
     }
     response->point_count = saved.point_count;
-    // Verify RocksDB's checksums before hashing the files. Otherwise a corrupt file would get a
-    // valid SHA-256, and the corruption would be detected only by a restore.
-    VECTRON_RETURN_IF_ERROR(hosted->shard->VerifyFiles([&] { return CheckActive(request); }));
   }
   VECTRON_ASSIGN_OR_RETURN(std::vector<std::string> paths, ListFilesUnder(dir));
+  HashedFiles hashed;
   for (std::string& path : paths) {
-    VECTRON_ASSIGN_OR_RETURN(response->files.emplace_back(), HashFile(request, std::move(path)));
+    const std::string full_path = dir + "/" + path;
+    std::string version = VersionOf(full_path);
+    ShardFile& file = response->files.emplace_back();
+    if (const auto found = known.find(version); found != known.end()) {
+      file = found->second;
+    } else {
+      VECTRON_ASSIGN_OR_RETURN(file, HashFile(request, std::move(path)));
+    }
+    std::error_code error;
+    const bool is_immutable = std::filesystem::hard_link_count(full_path, error) > 1 && !error;
+    if (is_immutable) hashed.emplace(std::move(version), file);
   }
+  MutexLock lock(mutex_);
+  std::erase_if(hashed_files_,
+                [&](const auto& of) { return environment_.table->Find(of.first) == nullptr; });
+  hashed_files_[request.route.shard] = std::move(hashed);
   return OkStatus();
 }
 
@@ -230,9 +262,10 @@ Status FileTransfers::Import(const cluster::FileTransferRequest& request,
     VECTRON_RETURN_IF_ERROR(file.Sync());
   }
   VECTRON_ASSIGN_OR_RETURN(const HostedShardPtr hosted, FindShard(request.route.shard));
-  VECTRON_ASSIGN_OR_RETURN(
-      std::unique_ptr<shard::SnapshotStore> store,
-      shard::SnapshotStore::Open(dir, hosted->shard->options().descriptor, environment_.resources));
+  const shard::ShardDescriptorPtr descriptor = hosted->shard->applied().descriptor;
+  if (descriptor == nullptr) return RecoveringError("the shard has not been received yet");
+  VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<shard::SnapshotStore> store,
+                           shard::SnapshotStore::Open(dir, *descriptor, environment_.resources));
   VECTRON_RETURN_IF_ERROR(store->PrepareForImport());
   store.reset();
   VECTRON_RETURN_IF_ERROR(CheckActive(request));

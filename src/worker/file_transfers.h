@@ -59,6 +59,8 @@ class FileTransfers {
     int running_count = 0;  // Requests of this transfer that are executing.
     bool is_ended = false;
   };
+  // The immutable files of an export, by their name, size and time of modification.
+  using HashedFiles = std::map<std::string, ShardFile>;
 
   void Submit(const std::shared_ptr<Call>& call);
   // Calls Execute, tracks the transfer in `transfers_`, and removes finished transfers.
@@ -83,6 +85,8 @@ class FileTransfers {
   std::atomic<bool> stopping_{false};
   Mutex mutex_;
   std::map<uint64_t, Transfer> transfers_ ABSL_GUARDED_BY(mutex_);
+  // Of each shard's last export. The next one reads only the other files.
+  std::map<ShardId, HashedFiles> hashed_files_ ABSL_GUARDED_BY(mutex_);
   ThreadPool pool_;  // Declared last because its tasks use the other members.
 };
 

@@ -9,7 +9,7 @@ namespace vectron::worker {
 void HashReporter::Tick() {
   for (const HostedShardPtr& hosted : TakeDueShards()) {
     const StatusOr<consensus::GroupStatus> group = host_.GetStatus(hosted->group());
-    const shard::ShardDescriptorPtr descriptor = hosted->shard->descriptor();
+    const shard::ShardDescriptorPtr descriptor = hosted->shard->applied().descriptor;
     if (!group.ok() || !group->is_leader || descriptor == nullptr) continue;
     host_.Propose(hosted->group(),
                   {{}, shard::EncodeDescriptorCommand(descriptor), DiskSpaceUse::kAddData},
@@ -46,8 +46,8 @@ void HashReporter::OnVerified(ReplicaId replica, const Status& status) {
 void HashReporter::AddHashes(const HostedShard& hosted, cluster::ReplicaReport* report) const {
   if (hosted.info.copy_count() == 1) return;
   LogIndex last;
-  for (const shard::StateHash& hash :
-       {hosted.shard->LastMarkerHash(), hosted.shard->CurrentStateHash()}) {
+  const shard::AppliedState state = hosted.shard->applied();
+  for (const shard::StateHash& hash : {state.marker_hash, state.hash}) {
     if (std::exchange(last, hash.index) < hash.index)
       report->hashes.push_back({hash.index, hash.low});
   }

@@ -27,7 +27,7 @@ class HashReporter {
 
   // Appends the markers that are due. Call about once a second.
   void Tick();
-  // Takes the result of Shard::Verify.
+  // Takes the result of VerifyShard.
   void OnVerified(ReplicaId replica, const Status& status);
   void AddHashes(const HostedShard& hosted, cluster::ReplicaReport* report) const;
 

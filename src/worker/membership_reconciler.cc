@@ -46,10 +46,10 @@ void MembershipReconciler::Reconcile(const HostedShardPtr& hosted,
   const Deadline deadline = now + options_.step_timeout;
   // A new replica that receives no snapshot can learn the shard's descriptor (its configuration)
   // only from the Raft log. If the log lacks the descriptor, propose it before changing members.
-  const shard::ShardDescriptorPtr descriptor = hosted->shard->descriptor();
-  if (descriptor != nullptr && !hosted->shard->IsDescriptorInLog()) {
+  const shard::AppliedState state = hosted->shard->applied();
+  if (state.descriptor != nullptr && !state.is_descriptor_in_log) {
     consensus::Proposal proposal;
-    proposal.command = shard::EncodeDescriptorCommand(descriptor);
+    proposal.command = shard::EncodeDescriptorCommand(state.descriptor);
     proposal.space_use = DiskSpaceUse::kEssential;
     return host_->Propose(hosted->group(), std::move(proposal), deadline,
                           [self = shared_from_this(), shard](const auto& applied) {

@@ -8,6 +8,7 @@
 
 #include "base/budget.h"
 #include "base/random.h"
+#include "shard/read/shard_reader.h"
 
 namespace vectron::worker {
 namespace {
@@ -52,7 +53,9 @@ StatusOr<std::vector<Hit>> UnchangedSince(const shard::Shard& shard, std::vector
                                           LogIndex index) {
   std::vector<PointId> ids;
   for (const Hit& hit : hits) ids.push_back(hit.id);
-  VECTRON_ASSIGN_OR_RETURN(const std::vector<Record> records, shard.Get(ids, {}, {}));
+  VECTRON_ASSIGN_OR_RETURN(
+      const std::vector<Record> records,
+      shard::ReadOnce(shard, [&](shard::ShardReader& reader) { return reader.Get(ids, {}, {}); }));
   absl::flat_hash_set<PointId> unchanged;
   for (const Record& record : records) {
     if (record.version <= index.value()) unchanged.insert(record.id);
@@ -133,7 +136,10 @@ StatusOr<RecallMonitor::Score> RecallMonitor::Evaluate(const shard::Shard& shard
   sample.query.params.set_exact(true);
   sample.query.params.clear_skip_rescoring();
   VECTRON_ASSIGN_OR_RETURN(const std::vector<ScoredRecord> nearest,
-                           shard.Search(sample.query, {}, {.tenant = sample.tenant}));
+                           shard::ReadOnce(shard, [&](shard::ShardReader& reader) {
+                             return reader.Search(sample.query, {}, {.tenant = sample.tenant},
+                                                  nullptr);
+                           }));
   VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> exact,
                            UnchangedSince(shard, ToHits(nearest), sample.read_index));
   VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> found,

@@ -18,6 +18,7 @@
 #include "model/validation.h"
 #include "model/vector_values.h"
 #include "model/write_op.h"
+#include "shard/apply/applier.h"
 #include "shard/apply/change_feed.h"
 #include "shard/apply/command.h"
 #include "shard/read/shard_reader.h"
@@ -34,7 +35,7 @@ Status OutOfRange(const PointId& id, const HostedShard& hosted) {
 // Checks that all points or ids are in `range`, and in the shard's hash range.
 template <typename Item>
 Status CheckRange(const std::vector<Item>& items, const HostedShard& hosted, HashRange range = {}) {
-  const shard::ShardDescriptorPtr shard = hosted.shard->descriptor();
+  const shard::ShardDescriptorPtr shard = hosted.shard->applied().descriptor;
   if (shard == nullptr) return OkStatus();
   if (!range.Overlaps(shard->range)) return InvalidArgument("the request's hash range is invalid");
   range = range.Intersection(shard->range);
@@ -65,7 +66,8 @@ Status CheckRange(const WriteOp& op, const HostedShard& hosted, const HashRange&
 // earlier attempt of the write was applied, and the shard can check that only when it applies the
 // write.
 Status CheckPendingFence(const CatalogLookup& catalog_lookup, const HostedShard& hosted) {
-  if (hosted.info.fence.Admits(catalog_lookup) || !hosted.shard->fence().Admits(catalog_lookup))
+  if (hosted.info.fence.Admits(catalog_lookup) ||
+      !hosted.shard->applied().fence.Admits(catalog_lookup))
     return OkStatus();
   return MakeError(Reason::kUnavailable, "the shard is committing a metadata change");
 }
@@ -298,7 +300,8 @@ struct RequestHandler::VerifyCall {
 StatusOr<HostedShardPtr> RequestHandler::FindShard(const cluster::ShardRoute& route) const {
   HostedShardPtr hosted = environment_.table->Find(route.shard);
   if (hosted == nullptr) return environment_.lifecycle->NotServingError(route.shard);
-  const Status routed = hosted->shard->CheckRoute(route.version);
+  const Status routed =
+      shard::CheckRangeVersion(route.shard, hosted->shard->applied().descriptor, route.version);
   // Reject only a route that is older than the shard's hash range. If the route is newer, this
   // replica may just be lagging and can still catch up.
   if (ReasonOf(routed) == Reason::kStaleEpoch) return routed;
@@ -322,7 +325,7 @@ void RequestHandler::Write(cluster::WriteRequest request, Callback<WriteResult> 
   Status status = MakeRetryableIfVectorsChanging(
       ValidateWrite(*(*hosted)->collection, request.op, limits_), **hosted);
   if (status.ok()) status = CheckRange(request.op, **hosted, request.range);
-  if (status.ok()) status = (*hosted)->CheckOwnsRange();
+  if (status.ok()) status = (*hosted)->CheckOwnsRange((*hosted)->shard->applied());
   if (status.ok()) status = CheckPendingFence(request.route.catalog, **hosted);
   if (!status.ok()) return finish(std::move(status));
   StatusOr<Duration> delay = Admit(request.op, **hosted, request.deadline);
@@ -347,7 +350,7 @@ void RequestHandler::WaitForIndexing(const std::shared_ptr<WriteCall>& call, Tim
   const bool is_feed_behind =
       hosted.is_resharding() && environment_.resharder->ShouldSlowWrites(hosted.info.id);
   const Duration wait = environment_.admission->ComputeWait(
-      is_feed_behind ? UINT64_MAX : hosted.shard->UnindexedVectorCount(), wait_end);
+      is_feed_behind ? UINT64_MAX : hosted.shard->backlog().vector_count, wait_end);
   if (wait == Duration::zero() || !IsLeader(*call->hosted)) return Schedule(call);
   const Status queued = environment_.admission->RunLater(
       wait, BytesOf(call->request.op),
@@ -436,8 +439,11 @@ Status RequestHandler::ResolveFilters(WriteCall* call, uint64_t work_max) const 
     if (step.filter.empty()) continue;
     const ScrollQuery query{.limit = static_cast<uint32_t>(kMatchesMax - match_count + 1),
                             .filter = step.filter};
-    StatusOr<ScrollPage> page =
-        RunWithBudget(&budget, [&] { return shard.Scroll(query, {}, {.tenant = step.tenant()}); });
+    StatusOr<ScrollPage> page = RunWithBudget(&budget, [&] {
+      return shard::ReadOnce(shard, [&](shard::ShardReader& reader) {
+        return reader.Scroll(query, {}, {.tenant = step.tenant()});
+      });
+    });
     if (page.ok()) match_count += page->records.size();
     if (match_count > kMatchesMax || budget.work_used() > work_max) {
       return MakeError(Reason::kNotAtomic,
@@ -456,10 +462,9 @@ Status RequestHandler::ResolveFilters(WriteCall* call, uint64_t work_max) const 
 StatusOr<Duration> RequestHandler::Admit(const WriteOp& op, const HostedShard& hosted,
                                          Deadline deadline) const {
   VECTRON_RETURN_IF_ERROR(environment_.admission->CheckDiskSpace(DiskSpaceUseOf(op)));
-  VECTRON_RETURN_IF_ERROR(hosted.shard->CheckStoreWritable());
+  VECTRON_RETURN_IF_ERROR(hosted.shard->CheckWritable(op));
   if (CountPointsWithVectors(op) == 0) return Duration::zero();
-  VECTRON_RETURN_IF_ERROR(hosted.shard->CheckIndexesFit());
-  return environment_.admission->ComputeWriteDelay(hosted.shard->IndexingBacklog(), deadline);
+  return environment_.admission->ComputeWriteDelay(hosted.shard->backlog().scan_fraction, deadline);
 }
 
 bool RequestHandler::IsLeader(const HostedShard& hosted) const {
@@ -482,14 +487,14 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
   } else {
     reserved_bytes = 0;
   }
-  const shard::Shard& shard = *call->hosted->shard;
+  const shard::AppliedState state = call->hosted->shard->applied();
   const shard::CommandHeader header{
       .payload_bytes_max = limits_.payload_bytes_max,
       .change_bytes_max = limits_.request_bytes_max,
       .scan_bytes_max = limits_.write_scan_bytes_max,
       .range_version = call->request.route.version,
       .max_mod_index = call->request.max_mod_index,
-      .descriptor = shard.IsDescriptorInLog() ? nullptr : shard.descriptor(),
+      .descriptor = state.is_descriptor_in_log ? nullptr : state.descriptor,
       .catalog = call->request.route.catalog,
       .range = call->request.range,
       .quotas = std::move(call->request.quotas),
@@ -633,9 +638,11 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
                                              bool is_small) {
     return TryRead<Response>(r.read, is_small, [&]() -> StatusOr<Response> {
       // Check again now that all range and fence changes up to the read index are applied.
-      VECTRON_RETURN_IF_ERROR(at.shard->CheckRoute(r.route.version));
-      VECTRON_RETURN_IF_ERROR(at.CheckOwnsRange());
-      if (!at.shard->fence().Admits(r.route.catalog)) return FencedError();
+      const shard::AppliedState state = at.shard->applied();
+      VECTRON_RETURN_IF_ERROR(
+          shard::CheckRangeVersion(at.info.id, state.descriptor, r.route.version));
+      VECTRON_RETURN_IF_ERROR(at.CheckOwnsRange(state));
+      if (!state.fence.Admits(r.route.catalog)) return FencedError();
       // Validation is deferred to here because it is too slow for a network thread.
       VECTRON_RETURN_IF_ERROR(MakeRetryableIfVectorsChanging(validate(at, r), at));
       if constexpr (std::is_same_v<Request, cluster::CountRequest>) {
@@ -658,12 +665,13 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   // collects the shard's statistics. Vectors are the bulk of the store, so reading them is likely
   // to wait for the disk.
   const auto may_block = [&] {
-    if (hosted->shard->usage().residency != shard::Residency::kLoaded) return true;
+    const shard::ShardUsage usage = hosted->shard->usage();
+    if (usage.residency != shard::Residency::kLoaded) return true;
     if constexpr (requires { request.select; }) {
       if (request.select.vectors) return true;
     }
     return std::is_same_v<Request, cluster::SearchRequest>
-               ? !hosted->shard->IsWarm() || !hosted->shard->HasVectorsInMemory()
+               ? !usage.is_warm || !usage.has_vectors_in_memory
                : std::is_same_v<Request, cluster::CountRequest>;
   };
   // A network thread serves connections in turn. Only the executor is fair to collections and
@@ -790,7 +798,8 @@ void RequestHandler::Scroll(cluster::ScrollRequest request,
 
 void RequestHandler::Count(cluster::CountRequest request, Callback<cluster::CountResponse> done) {
   const auto validate = [](const HostedShard& hosted, const cluster::CountRequest& r) {
-    if (!hosted.shard->Serveable()) return RecoveringError("the shard has not been received yet");
+    if (hosted.shard->applied().descriptor == nullptr)
+      return RecoveringError("the shard has not been received yet");
     return CheckFilterLimits(r.filter.size_stats());
   };
   const auto execute = [time = environment_.time](
@@ -836,7 +845,7 @@ void RequestHandler::AppendMarker(cluster::AppendMarkerRequest request,
   if (!has_ticket) return finish(ShuttingDown());
   StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
-  const shard::ShardDescriptorPtr descriptor = (*hosted)->shard->descriptor();
+  const shard::ShardDescriptorPtr descriptor = (*hosted)->shard->applied().descriptor;
   // An uninitialized replica cannot be the leader.
   if (descriptor == nullptr) {
     return finish(MakeError(Reason::kUnavailable,
@@ -862,8 +871,8 @@ Status RequestHandler::AdmitFeed(const HostedShard& hosted) const {
     return MakeError(Reason::kMemoryFull, "the target's node is short of memory");
   }
   const AdmissionControl& admission = *environment_.admission;
-  if (admission.IsIndexingBehind(hosted.shard->UnindexedVectorCount(),
-                                 hosted.shard->IndexingBacklog())) {
+  const shard::IndexingBacklog backlog = hosted.shard->backlog();
+  if (admission.IsIndexingBehind(backlog.vector_count, backlog.scan_fraction)) {
     return MakeError(Reason::kOverloaded, "the target is indexing");
   }
   return OkStatus();
@@ -877,7 +886,7 @@ void RequestHandler::Feed(cluster::FeedRequest request, Callback<cluster::FeedRe
   const StatusOr<consensus::GroupStatus> group = environment_.host->GetStatus(hosted->group());
   if (!group.ok() || !group->leader.has_value()) return done(NotLeader(hosted->group(), {}));
   if (!group->is_leader) return done(NotLeader(hosted->group(), group->leader->node));
-  if (!hosted->shard->Serveable())
+  if (hosted->shard->applied().descriptor == nullptr)
     return done(RecoveringError("the shard has not been received yet"));
   internal::FeedBatch batch;
   if (!batch.ParseFromString(request.batch)) return done(InvalidArgument("malformed feed batch"));
@@ -885,7 +894,7 @@ void RequestHandler::Feed(cluster::FeedRequest request, Callback<cluster::FeedRe
   auto respond = [ticket = std::move(ticket), hosted, source = batch.source(),
                   done = std::move(done)](const Status& status) mutable {
     if (!status.ok()) return done(status);
-    const auto progress = shard::FeedProgressOf(hosted->shard->resharding(), source);
+    const auto progress = shard::FeedProgressOf(hosted->shard->applied().resharding, source);
     if (!progress.ok()) return done(progress.status());
     done(cluster::FeedResponse{progress->SerializeAsString()});
   };
@@ -898,7 +907,7 @@ void RequestHandler::Feed(cluster::FeedRequest request, Callback<cluster::FeedRe
   }
   consensus::Proposal proposal{
       {},
-      shard::EncodeFeedCommand(std::move(batch), *hosted->shard->descriptor(),
+      shard::EncodeFeedCommand(std::move(batch), *hosted->shard->applied().descriptor,
                                UsageRuleOf(*hosted)),
       is_urgent ? DiskSpaceUse::kEssential : DiskSpaceUse::kAddData};
   // A committed entry that cannot be decoded would stop every replica.
@@ -989,8 +998,9 @@ StatusOr<cluster::ContentHash> RequestHandler::RunVerification(const VerifyCall&
     if (environment_.tracker->closed()) return ShuttingDown();
     return CheckReadActive(call.request.read, environment_.clock->Now());
   };
-  VECTRON_ASSIGN_OR_RETURN(const shard::StateHash hash,
-                           call.hosted->shard->Verify(call.request.marker_index, check_cancelled));
+  VECTRON_ASSIGN_OR_RETURN(
+      const shard::StateHash hash,
+      shard::VerifyShard(*call.hosted->shard, call.request.marker_index, check_cancelled));
   return cluster::ContentHash{hash.point_count, hash.low, hash.high};
 }
 

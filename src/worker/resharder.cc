@@ -112,11 +112,11 @@ void Resharder::Poll(ShardId id) {
 bool Resharder::Advance(ShardId id, Source* source) {
   const HostedShardPtr hosted = environment_.table->Find(id);
   const StatusOr<consensus::GroupStatus> group = environment_.host->GetStatus(GroupOf(id));
-  if (hosted == nullptr || !group.ok() || !group->is_leader || !hosted->shard->Serveable()) {
-    return false;
-  }
-  const internal::ReshardingState state = hosted->shard->resharding();
-  const shard::ShardDescriptorPtr descriptor = hosted->shard->descriptor();
+  if (hosted == nullptr || !group.ok() || !group->is_leader) return false;
+  const shard::AppliedState applied = hosted->shard->applied();
+  const internal::ReshardingState& state = applied.resharding;
+  const shard::ShardDescriptorPtr& descriptor = applied.descriptor;
+  if (descriptor == nullptr) return false;
   if (state.is_filling() && hosted->role != ReshardingRole::kTarget && !source->is_proposing) {
     Propose(*hosted, shard::EncodeFeedCommand(EndOfFeeds(state), *descriptor), source);
   }
@@ -127,7 +127,7 @@ bool Resharder::Advance(ShardId id, Source* source) {
   for (const Handover::Target& target : targets) source->feeds.try_emplace(ShardId(target.shard()));
 
   Handover next = NextHandover(*hosted, state, *source);
-  if (!next.targets().empty() && hosted->MayHaveLostSeal()) next.set_is_sealed(true);
+  if (!next.targets().empty() && hosted->MayHaveLostSeal(applied)) next.set_is_sealed(true);
   if (!source->is_proposing && next.SerializeAsString() != state.handover().SerializeAsString()) {
     Propose(*hosted, shard::EncodeHandoverCommand(std::move(next), *descriptor), source);
   }
@@ -189,7 +189,7 @@ void Resharder::Send(const HostedShard& hosted, const Handover::Target& target, 
   EncodeRange(range, batch.mutable_range());
   if (feed->cursor.has_value() && feed->cursor->phase() != FeedCursor::ENDED) {
     *batch.mutable_from() = *feed->cursor;
-    Status read = hosted.shard->ReadFeedBatch(range, &batch);
+    Status read = shard::ReadFeedBatch(*hosted.shard, range, &batch);
     if (ReasonOf(read) == Reason::kStaleEpoch && hosted.role == ReshardingRole::kSwitchingSource) {
       batch.mutable_to();  // An empty cursor is the start of the feed.
       batch.set_is_sealed(true);
@@ -239,7 +239,7 @@ void Resharder::OnResponse(ShardId id, const Handover::Target& target,
   } else {
     const HostedShardPtr hosted = environment_.table->Find(id);
     if (hosted == nullptr) return;
-    const internal::ReshardingState state = hosted->shard->resharding();
+    const internal::ReshardingState state = hosted->shard->applied().resharding;
     if (!feed.cursor.has_value()) {
       feed.first_work = WorkOf(progress.cursor());
       feed.first_change_count = state.change_count();

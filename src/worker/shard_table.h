@@ -25,7 +25,7 @@ enum class ReshardingRole : uint8_t { kNone, kTarget, kSource, kSwitchingSource 
 // map (the cluster's collections, shards and replica locations). Immutable: when that metadata
 // changes, a new HostedShard replaces the old one. A running request keeps its HostedShard alive.
 struct HostedShard {
-  // If `info.range` differs from the hash range in `shard->descriptor()`, use the descriptor's.
+  // If `info.range` differs from the hash range in the shard's descriptor, use the latter.
   cluster::ShardInfo info;
   ReplicaId replica;
   std::shared_ptr<const CollectionConfig> collection;
@@ -37,25 +37,25 @@ struct HostedShard {
   bool is_resharding() const { return role != ReshardingRole::kNone; }
   // Whether this is a source that may have lost its seal in a salvage or an unsafe recovery, so
   // that its targets may be serving already.
-  bool MayHaveLostSeal() const {
+  bool MayHaveLostSeal(const shard::AppliedState& state) const {
     if (role != ReshardingRole::kSwitchingSource) return false;
-    return shard->resharding().feed_start() == 0 ||
+    return state.resharding.feed_start() == 0 ||
            std::any_of(info.replicas.begin(), info.replicas.end(),
                        [](const auto& voter) { return voter.recovered_from != ReplicaId(); });
   }
-  // Like Shard::CheckOwnsRange, but also returns UNAVAILABLE until such a source is sealed again.
-  Status CheckOwnsRange() const {
-    const bool may_have_lost_seal = MayHaveLostSeal();  // Read first, because a seal can end it.
-    VECTRON_RETURN_IF_ERROR(shard->CheckOwnsRange());
-    if (!may_have_lost_seal) return OkStatus();
+  // Like state.CheckOwnsRange(), but also returns UNAVAILABLE until such a source is sealed again.
+  Status CheckOwnsRange(const shard::AppliedState& state) const {
+    VECTRON_RETURN_IF_ERROR(state.CheckOwnsRange());
+    if (!MayHaveLostSeal(state)) return OkStatus();
     return MakeError(Reason::kUnavailable, "the shard is being split or merged");
   }
   // Returns true while a vector field is being added or removed, that is, while the cluster map and
   // the shard list different vector fields.
   bool IsChangingVectorFields() const {
+    const shard::AppliedState state = shard->applied();
     // The cluster map version of the last metadata change that the shard has applied.
-    const uint64_t applied = shard->fence().version();
-    const auto descriptor = shard->descriptor();
+    const uint64_t applied = state.fence.version();
+    const shard::ShardDescriptorPtr& descriptor = state.descriptor;
     return descriptor != nullptr && applied != info.fence.version() &&
            WithDesiredVectorFields(*descriptor, collection->vectors, applied, info.fence.version(),
                                    UINT64_MAX) != *descriptor;

@@ -318,7 +318,7 @@ Status WorkerImpl::CheckServing(const HostedShard& hosted) const {
   if (!group.leader.has_value()) {
     return MakeError(Reason::kUnavailable, fmt::format("{} has no leader yet", name));
   }
-  if (hosted.shard->Serveable()) return OkStatus();
+  if (hosted.shard->applied().descriptor != nullptr) return OkStatus();
   return MakeError(Reason::kUnavailable, fmt::format("{} has not been received yet", name));
 }
 

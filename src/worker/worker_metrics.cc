@@ -107,7 +107,7 @@ void WorkerMetrics::UpdateShards(const Sources& sources) {
   double disk = 0, blob = 0, garbage = 0, memtable = 0, compaction = 0, table_readers = 0;
   for (const HostedShardPtr& hosted : sources.table.All()) {
     ++serving;
-    indexing_payloads += hosted->shard->IsWarm() ? 0 : 1;
+    indexing_payloads += hosted->shard->usage().is_warm ? 0 : 1;
     if (const auto group = sources.host.GetStatus(hosted->group()); group.ok()) {
       leading += group->is_leader ? 1 : 0;
       apply_lag += static_cast<double>(group->committed.value() - group->applied.value());

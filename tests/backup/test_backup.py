@@ -1,6 +1,8 @@
 """Tests the `vectron backup` command, with a local directory as the target (backup location)."""
 
 import json
+import os
+import pathlib
 import re
 import subprocess
 
@@ -212,6 +214,25 @@ def test_restore_after_adding_and_removing_vector_fields(server, shard_count):
 
     backup(server, "restore", "added-again", "--as=added", "--replace")
     assert state("added") == saved["added-again"]
+
+
+def test_a_backup_without_changes_reads_almost_nothing(server):
+    def bytes_read_by_backup(name):
+        def total():
+            return int(pathlib.Path(f"/proc/{server.process.pid}/io").read_text().split()[1])
+
+        before = total()
+        return backup(server, "create", name)["total_bytes"], total() - before
+
+    ok(server, "PUT", "/collections/c", {"vectors": {}})
+    for first in range(0, 100, 10):
+        payloads = {i: {"text": os.urandom(200_000).hex()} for i in range(first, first + 10)}
+        points = [{"id": i, "vector": {}, "payload": payload} for i, payload in payloads.items()]
+        ok(server, "PUT", "/collections/c/points", {"points": points})
+    size, read = bytes_read_by_backup("first")
+    assert read > 2 * size
+    # Scrubbing may read at the same time, and a file that was just stored is read once more.
+    assert min(bytes_read_by_backup(f"later-{i}")[1] for i in range(3)) < size / 4
 
 
 def test_incremental_backup_reuses_files_and_survives_deleting_the_first(server):

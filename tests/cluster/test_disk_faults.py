@@ -211,6 +211,18 @@ def test_unreadable_index_stops_neither_backups_nor_snapshots(make_scenario, run
     assert "leaving out an index" in node.log()
 
 
+@pytest.mark.parametrize("damage", DAMAGES if CASES is not SAMPLE else ["flipped"])
+def test_summary_of_an_unloaded_shard_is_redundant(make_scenario, damage):
+    scenario = make_scenario(1)
+    (node,) = scenario.cluster.nodes
+    scenario.fill_store()
+    node.stop()
+    (path,) = node.data_dir.glob("shards/*/*/SUMMARY")
+    damage_file(path, damage, scenario.disks[node])
+    assert start_and_verify(node) is None
+    assert scenario.read(node) == scenario.ids
+
+
 def test_log_damaged_after_an_interrupted_first_start_is_replaced(make_scenario):
     scenario = make_scenario(3)
     other, _, victim = scenario.cluster.nodes

@@ -154,6 +154,20 @@ def small_disk_server(small_disk, make_server):
     return server, model, Ballast(small_disk)
 
 
+def test_an_unloaded_shard_is_read_on_a_full_disk(small_disk_server):
+    server, model, ballast = small_disk_server
+    server.restart()
+    wait_until(lambda: server.metric("vectron_worker_shards_unloaded") == 2, "unloaded shards")
+    ballast.fill_disk()
+    repeat_until_status(lambda: model.create("more"), 507)
+    ballast.fill_disk()
+    model.check()
+    assert model.write()[0] == 507
+    ballast.leave_free(2 * RESERVE)
+    repeat_until_status(model.write, 200)
+    model.check()
+
+
 def test_filling_disk_rejects_upserts_then_deletes_but_allows_drops(small_disk_server):
     server, model, ballast = small_disk_server
     ballast.leave_free(RESERVE - 8 * MIB)

@@ -67,7 +67,7 @@ BUGS = {
     ],
     "skip_fence": [
         unless_bug("worker/request_handler.cc", "!hosted->info.fence.Admits("),
-        unless_bug("worker/request_handler.cc", "!at.shard->fence().Admits("),
+        unless_bug("worker/request_handler.cc", "!state.fence.Admits("),
     ],
     "hide_failed_replica": [
         Edit(

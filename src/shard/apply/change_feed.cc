@@ -11,6 +11,8 @@
 
 #include "model/write_codec.h"
 #include "shard/apply/write_outcome.h"
+#include "shard/shard.h"
+#include "shard/shard_state.h"
 #include "shard/store/id_set_store.h"
 #include "shard/store/record.h"
 
@@ -281,9 +283,11 @@ void ChangeRecorder::Record(LogIndex index, Change change) {
   state_.set_change_count(state_.change_count() + 1);
 }
 
-Status ReadFeedBatch(const Store& store, const storage::Snapshot& snapshot, const HashRange& range,
-                     FeedBatch* batch) {
-  return BatchReader(store, snapshot, range, batch).Run();
+Status ReadFeedBatch(const Shard& shard, const HashRange& range, FeedBatch* batch) {
+  VECTRON_ASSIGN_OR_RETURN(const auto state, shard.Load(Residency::kStoreOpen));
+  const ReadViewPtr view = state->view();
+  VECTRON_RETURN_IF_ERROR(state->CheckServeable(*view));
+  return state->RecordIfCorrupt(BatchReader(*view->store, *view->snapshot, range, batch).Run());
 }
 
 StatusOr<internal::FeedProgress> FeedProgressOf(const internal::ReshardingState& state,

@@ -42,20 +42,21 @@ class ChangeFeedTest : public ShardFixture {
     internal::Handover handover;
     handover.add_targets()->set_shard(target);
     handover.set_is_sealed(is_sealed);
-    ASSERT_TRUE(Commit(source, EncodeHandoverCommand(handover, *source.descriptor())).ok());
+    ASSERT_TRUE(Commit(source, EncodeHandoverCommand(handover, *source.applied().descriptor)).ok());
   }
 
   // Returns the next batch as a log entry for the target, or "" if there is nothing to send.
   static std::string NextBatch(const Shard& source, const Shard& target, uint32_t source_count) {
-    const HashRange range = source.descriptor()->range.Intersection(target.descriptor()->range);
+    const HashRange range =
+        source.applied().descriptor->range.Intersection(target.applied().descriptor->range);
     FeedBatch batch;
-    batch.set_source(source.descriptor()->range.first);
+    batch.set_source(source.applied().descriptor->range.first);
     batch.set_source_count(source_count);
     EncodeRange(range, batch.mutable_range());
     *batch.mutable_from() = FeedProgressOf(target.resharding(), batch.source())->cursor();
     if (batch.from().phase() == FeedCursor::ENDED) return "";
-    EXPECT_TRUE(source.ReadFeedBatch(range, &batch).ok());
-    return batch.has_to() ? EncodeFeedCommand(batch, *target.descriptor()) : "";
+    EXPECT_TRUE(ReadFeedBatch(source, range, &batch).ok());
+    return batch.has_to() ? EncodeFeedCommand(batch, *target.applied().descriptor) : "";
   }
 
   void FeedAll(const Shard& source, Shard& target, uint32_t source_count = 1) {
@@ -76,11 +77,11 @@ class ChangeFeedTest : public ShardFixture {
   std::shared_ptr<Shard> Merge(const std::vector<std::shared_ptr<Shard>>& sources) {
     const std::shared_ptr<Shard> target = OpenTarget({}, 2'000'000);
     for (const auto& source : sources) {
-      EXPECT_FALSE(target->CheckOwnsRange().ok());
+      EXPECT_FALSE(target->applied().CheckOwnsRange().ok());
       HandOver(*source, /*is_sealed=*/true);
       FeedAll(*source, *target, 2);
     }
-    EXPECT_TRUE(target->CheckOwnsRange().ok());
+    EXPECT_TRUE(target->applied().CheckOwnsRange().ok());
     return target;
   }
 
@@ -186,9 +187,9 @@ TEST_F(ChangeFeedTest, TargetServesOnlyOnceItHasIndexedTheLastBatch) {
   query.vector.assign(options_.descriptor.vectors[0].dimension, 0.25f);
 
   const std::jthread feeder([&] { FeedAll(*shard_, *target); });
-  while (!target->CheckOwnsRange().ok() && !HasFailure()) std::this_thread::yield();
-  const size_t found_count = target->Search(query, {}).value().size();
-  EXPECT_EQ(found_count, shard_->Search(query, {}).value().size());
+  while (!target->applied().CheckOwnsRange().ok() && !HasFailure()) std::this_thread::yield();
+  const size_t found_count = SearchIn(*target, query, {}).value().size();
+  EXPECT_EQ(found_count, SearchIn(*shard_, query, {}).value().size());
 }
 
 TEST_F(ChangeFeedTest, RetryAfterASplitIsNotAppliedAgain) {
@@ -222,7 +223,7 @@ TEST_F(ChangeFeedTest, FeedOfAnAbortedReshardingCannotContinue) {
   HandOver(*shard_, /*is_sealed=*/false, /*target=*/200);
   FeedBatch batch;
   *batch.mutable_from() = FeedProgressOf(targets[0]->resharding(), 0)->cursor();
-  EXPECT_EQ(ReasonOf(shard_->ReadFeedBatch(halves_[0], &batch)), Reason::kStaleEpoch);
+  EXPECT_EQ(ReasonOf(ReadFeedBatch(*shard_, halves_[0], &batch)), Reason::kStaleEpoch);
 }
 
 }  // namespace

@@ -67,7 +67,7 @@ struct Command {
 // Encodes a validated write as a log entry.
 std::string EncodeCommand(const WriteOp& op, const CommandHeader& header = {});
 // Encodes an entry that carries only the descriptor. Every replica records its state hash when it
-// applies such an entry, so that Shard::Verify can compare replicas at the same log index.
+// applies such an entry, so that VerifyShard can compare replicas at the same log index.
 std::string EncodeDescriptorCommand(const ShardDescriptorPtr& descriptor);
 // Encodes an entry that raises the shard's fence, so that requests routed with an older cluster map
 // are rejected. The entry may be the first command in the log, so it carries the descriptor. If

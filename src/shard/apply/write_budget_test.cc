@@ -92,10 +92,10 @@ TEST_F(WriteBudgetTest, CostsAreFixedAndIndependentOfBatching) {
     for (const WriteOp& write : writes) costs.push_back(CostOf(write, batching));
     EXPECT_EQ(costs, (std::vector<uint64_t>{792, 990, 198, 396, 198, 166, 180, 920, 300, 230}));
   }
-  const StateHash before = shard_->CurrentStateHash();
+  const StateHash before = shard_->applied().hash;
   Kill();
   Start();
-  EXPECT_TRUE(shard_->CurrentStateHash() == before);
+  EXPECT_TRUE(shard_->applied().hash == before);
 }
 
 TEST_F(WriteBudgetTest, ApplyYieldsBetweenExpensiveEntriesAndKeepsTheirResults) {

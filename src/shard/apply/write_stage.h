@@ -74,7 +74,7 @@ class WriteStage {
   void SetApplied(LogIndex index) { state_.hash.index = index; }
   // Raises the minimum metadata version that the shard accepts in requests (see Fence).
   void RaiseFence(const Fence& fence) { state_.fence.RaiseTo(fence); }
-  // Records the current hash of the shard's data as the hash at log index `index`. Shard::Verify
+  // Records the current hash of the shard's data as the hash at log index `index`. VerifyShard
   // uses these hashes to compare replicas.
   void RecordHashAt(LogIndex index) {
     recorded_hashes_.push_back(state_.hash);

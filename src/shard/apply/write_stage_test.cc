@@ -266,7 +266,7 @@ TEST_F(WriteStageTest, DiskFullBetweenBatchesLosesNoResults) {
   Mutex mutex;
   CondVar never_notified;
   MutexLock lock(mutex);
-  while (!shard_->CheckStoreWritable().ok()) {
+  while (!shard_->CheckWritable(DeletePoints{}).ok()) {
     shard_->Tick();
     never_notified.WaitFor(mutex, std::chrono::milliseconds(20));
   }

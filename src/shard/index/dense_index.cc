@@ -111,7 +111,6 @@ Status DenseIndex::Add(PointReader* reader) {
   const NumberedPoint& point = reader->point();
   const size_t field_number = definition().field_number();
   if (!reader->HasVector(field_number)) return OkStatus();
-  ++change_count_;
   const Slot previous = slots_.Take(point.previous);
   const bool may_keep = previous != kNoSlot && point.relocated_field != field_number;
   Slot slot = may_keep && point.vectors == nullptr ? previous : kNoSlot;
@@ -129,11 +128,13 @@ Status DenseIndex::Add(PointReader* reader) {
     }
     if (slot == kNoSlot) {
       VECTRON_ASSIGN_OR_RETURN(slot, vectors_->Put(vector->values, point.number));
+      ++change_count_;
       slots_.Add(point.number, slot);
       if (previous != kNoSlot) vectors_->Delete(previous);
       return OkStatus();
     }
   }
+  ++relabel_count_;
   vectors_->Relabel(slot, point.number);
   slots_.Add(point.number, slot);
   return OkStatus();
@@ -184,7 +185,10 @@ IndexPtr DenseIndex::Restart() const { return std::make_shared<DenseIndex>(conte
 
 CheckpointPolicy::IndexCounts DenseIndex::Counts() const {
   const index::IndexStats stats = vectors_->Stats();
-  return {stats.live_count, change_count_, stats.unindexed_vector_count};
+  // A start repeats this many relabelings in the time of one insertion.
+  constexpr uint64_t kRelabelsPerChange = 32;
+  return {stats.live_count, change_count_ + relabel_count_ / kRelabelsPerChange,
+          stats.unindexed_vector_count};
 }
 
 bool DenseIndex::IsSaveDue(SaveRule rule) {
@@ -217,6 +221,15 @@ void DenseIndex::ForgetCheckpoint() {
   saved_ = {definition()};
 }
 
+void DenseIndex::StartOverUnlessLoaded() {
+  if (is_claimed.exchange(true)) return;
+  if (!is_loaded_) {
+    cursor = 1;
+    ForgetCheckpoint();
+  }
+  is_claimed = false;
+}
+
 Status DenseIndex::Save(SaveRule, const LiveNumbers&, Mutex& apply_mutex) {
   VECTRON_ASSIGN_OR_RETURN(const IndexFilePtr file, context_->directory.NewFile(".vectors"));
   // The estimate is too high if the previous index was tiny.
@@ -224,7 +237,7 @@ Status DenseIndex::Save(SaveRule, const LiveNumbers&, Mutex& apply_mutex) {
       context_->directory.path(), std::min(EstimateCheckpointBytes(), file_bytes_.load())));
   std::unique_ptr<VectorFieldIndex::Snapshot> snapshot;
   CheckpointPolicy::IndexCounts counts;
-  SavedIndex saved{definition(), false, 0, {file}};
+  SavedIndex saved{definition(), {}, 0, {file}};
   {
     MutexLock lock(apply_mutex);
     if (!is_current) return OkStatus();

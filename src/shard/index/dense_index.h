@@ -43,6 +43,8 @@ class DenseIndex final : public Index {
   // Whether the disk has space for the next checkpoint only if the last one is deleted first.
   bool NeedsSpaceOfCheckpoint(uint64_t free_bytes) const;
   void ForgetCheckpoint();
+  // Makes the index build from the store, instead of loading its checkpoint.
+  void StartOverUnlessLoaded();
 
   // The rest requires that the index has been current.
   VectorFieldIndex& vectors() const { return *vectors_; }
@@ -69,7 +71,8 @@ class DenseIndex final : public Index {
   SlotMap slots_;
   // By fingerprint, in order. An adopted slot is kNoSlot. For the writer.
   std::vector<std::pair<uint64_t, index::Slot>> orphans_;
-  std::atomic<uint64_t> change_count_{0};
+  std::atomic<uint64_t> change_count_{0};  // Of the insertions and deletions.
+  std::atomic<uint64_t> relabel_count_{0};
   CheckpointPolicy policy_;
   RecoveryMemoryReservation reservation_;
 

@@ -113,7 +113,7 @@ class Index {
   std::atomic<bool> is_current{false};  // Changed under the apply mutex.
   std::atomic<bool> is_claimed{false};
   std::atomic<bool> is_replaced{false};  // See IndexSet::Replace.
-  std::atomic<bool> was_used{true};      // Set by reads.
+  std::atomic<bool> was_used{false};     // Set by reads.
 
  private:
   const IndexDefinition definition_;

@@ -27,7 +27,7 @@ std::string EncodeManifest(const std::vector<SavedIndex>& indexes) {
   for (const SavedIndex& index : indexes) {
     internal::SavedIndex* const entry = manifest.add_indexes();
     *entry->mutable_definition() = index.definition;
-    entry->set_is_automatic(index.is_automatic);
+    if (index.automatic.has_value()) *entry->mutable_automatic() = *index.automatic;
     entry->set_cursor(index.cursor);
     for (const IndexFilePtr& file : index.files) entry->add_files(file->name());
   }
@@ -84,8 +84,9 @@ StatusOr<std::vector<SavedIndex>> IndexDirectory::Open(uint64_t end) {
   }
   std::vector<SavedIndex> indexes;
   for (const internal::SavedIndex& entry : manifest->indexes()) {
-    SavedIndex& index = indexes.emplace_back(SavedIndex{entry.definition(), entry.is_automatic(),
-                                                        std::max<uint64_t>(entry.cursor(), 1)});
+    SavedIndex& index = indexes.emplace_back(
+        SavedIndex{entry.definition(), {}, std::max<uint64_t>(entry.cursor(), 1)});
+    if (entry.has_automatic()) index.automatic = entry.automatic();
     for (const std::string& name : entry.files()) {
       // The name is untrusted. One that is not in the directory is replaced by one that is missing.
       const bool exists = unused.erase(name) > 0;

@@ -3,6 +3,7 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -19,7 +20,7 @@ using index::IndexFilePtr;
 // What an index has on disk.
 struct SavedIndex {
   internal::IndexDefinition definition;
-  bool is_automatic = false;
+  std::optional<internal::AutomaticIndex> automatic = {};
   uint64_t cursor = 1;  // The files have all numbers below this.
   std::vector<IndexFilePtr> files = {};
 };

@@ -1,5 +1,7 @@
 #include "shard/index/index_set.h"
 
+#include <xxhash.h>
+
 #include <algorithm>
 #include <map>
 #include <utility>
@@ -15,8 +17,7 @@ namespace {
 // read the payloads.
 constexpr size_t kAutomaticMax = 64;
 constexpr size_t kAutomaticPerTenantMax = 8;
-// An automatic index is dropped after a whole period of this length without use.
-constexpr std::chrono::hours kUsePeriod{7 * 24};
+constexpr int64_t kUnusedDaysMax = 14;
 constexpr std::chrono::seconds kRetryDelay{5};
 
 std::vector<IndexDefinition> DefinitionsOf(const DeclaredIndexes& declared, const Schema& schema) {
@@ -51,7 +52,9 @@ Status IndexSet::Open(const Schema& schema, Number end) {
   std::vector<Member> members;
   for (const SavedIndex& saved : manifest) {
     if (!IsValidDefinition(saved.definition, schema)) continue;
-    members.push_back({MakeIndex(saved), saved.is_automatic ? Role::kAutomatic : Role::kDeclared});
+    members.push_back({MakeIndex(saved),
+                       saved.automatic.has_value() ? Role::kAutomatic : Role::kDeclared,
+                       saved.automatic.value_or(internal::AutomaticIndex())});
   }
   MutexLock lock(mutex_);
   schema_ = schema;
@@ -118,6 +121,9 @@ void IndexSet::Reconcile() {
 
 IndexPtr IndexSet::Request(const IndexDefinition& definition, std::string_view tenant) {
   const std::string key = definition.SerializeAsString();
+  internal::AutomaticIndex automatic;
+  automatic.set_tenant_hash(tenant.empty() ? 0 : XXH3_64bits(tenant.data(), tenant.size()));
+  automatic.set_used_on_day(Today());
   MutexLock lock(mutex_);
   size_t count = 0;
   size_t tenant_count = 0;
@@ -125,28 +131,47 @@ IndexPtr IndexSet::Request(const IndexDefinition& definition, std::string_view t
     if (member.index->key() == key) return member.index;
     if (member.role != Role::kAutomatic) continue;
     ++count;
-    tenant_count += !tenant.empty() && member.requested_by == tenant ? 1 : 0;
+    tenant_count +=
+        !tenant.empty() && member.automatic.tenant_hash() == automatic.tenant_hash() ? 1 : 0;
   }
   if (count >= kAutomaticMax || tenant_count >= kAutomaticPerTenantMax) return nullptr;
   // The paths of a nested condition can be too long together.
   if (!IsValidDefinition(definition, schema_)) return nullptr;
   IndexPtr index = MakeIndex({definition});
   std::vector<Member> members = *members_;
-  members.push_back({index, Role::kAutomatic, std::string(tenant)});
+  members.push_back({index, Role::kAutomatic, automatic});
   SetMembers(std::move(members));
   return index;
 }
 
+int64_t IndexSet::Today() const {
+  return std::chrono::milliseconds(context_->environment.runtime->WallTimeMs()) /
+         std::chrono::days(1);
+}
+
 void IndexSet::DropUnusedIndexes() {
-  const TimePoint now = context_->environment.runtime->Now();
+  const int64_t today = Today();
+  const Members previous = members();
   MutexLock lock(mutex_);
-  if (now - use_counted_since_ < kUsePeriod) return;
-  use_counted_since_ = now;
-  std::vector<Member> members = *members_;
-  std::erase_if(members, [](const Member& member) {
-    return !member.index->was_used.exchange(false) && member.role == Role::kAutomatic;
-  });
-  SetMembers(std::move(members));
+  const auto is_used_anew = [&](const Member& member) {
+    const int64_t day = member.automatic.used_on_day();
+    return member.role == Role::kAutomatic && day != today &&
+           (member.index->was_used || day > today);
+  };
+  const auto is_unused = [&](const Member& member) {
+    return member.role == Role::kAutomatic &&
+           member.automatic.used_on_day() < today - kUnusedDaysMax;
+  };
+  if (std::any_of(members_->begin(), members_->end(), is_used_anew) ||
+      std::any_of(members_->begin(), members_->end(), is_unused)) {
+    std::vector<Member> members = *members_;
+    for (Member& member : members) {
+      if (is_used_anew(member)) member.automatic.set_used_on_day(today);
+    }
+    std::erase_if(members, is_unused);
+    SetMembers(std::move(members));
+  }
+  for (const Member& member : *members_) member.index->was_used = false;
 }
 
 void IndexSet::Replace(const IndexPtr& index, const Status& cause) {
@@ -207,7 +232,8 @@ std::vector<SavedIndex> IndexSet::Saved() const {
   const Members now = members();
   for (const Member& member : *now) {
     SavedIndex saved = member.index->saved();
-    saved.is_automatic = member.role == Role::kAutomatic;
+    saved.automatic.reset();
+    if (member.role == Role::kAutomatic) saved.automatic = member.automatic;
     if (saved.cursor > 1 || !saved.files.empty()) indexes.push_back(std::move(saved));
   }
   return indexes;

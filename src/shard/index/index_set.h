@@ -25,9 +25,9 @@ class IndexSet {
   struct Member {
     IndexPtr index;
     Role role = Role::kDeclared;
-    std::string requested_by = {};  // The tenant, for kAutomatic.
-    Status failure = {};            // Why it was last replaced.
-    TimePoint retry_at = {};        // It does not catch up before this.
+    internal::AutomaticIndex automatic = {};
+    Status failure = {};      // Why it was last replaced.
+    TimePoint retry_at = {};  // It does not catch up before this.
   };
   using Members = std::shared_ptr<const std::vector<Member>>;  // In the order of Index::key.
 
@@ -70,6 +70,7 @@ class IndexSet {
 
  private:
   IndexPtr MakeIndex(const SavedIndex& saved) const;
+  int64_t Today() const;
   // Adds and drops indexes to match the schema and the declarations.
   void Reconcile() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void SetMembers(std::vector<Member> members) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -79,7 +80,6 @@ class IndexSet {
   Schema schema_ ABSL_GUARDED_BY(mutex_);
   std::optional<DeclaredIndexes> declared_ ABSL_GUARDED_BY(mutex_);
   Members members_ ABSL_GUARDED_BY(mutex_) = std::make_shared<std::vector<Member>>();
-  TimePoint use_counted_since_ ABSL_GUARDED_BY(mutex_) = context_->environment.runtime->Now();
 };
 
 // Returns a string that is the same for two shards only if they need the same indexes.

@@ -51,11 +51,12 @@ uint64_t IndexBytesOf(const ShardState& state) {
   for (const IndexSet::Member& member : *members) {
     const Index& index = *member.index;
     uint64_t expected_bytes = 0;
-    if (!index.is_current && member.role == IndexSet::Role::kServing &&
+    if (member.role == IndexSet::Role::kServing &&
         index.definition().kind() == IndexDefinition::DENSE) {
+      // Even a current index has no codes until its quantizer is trained.
       const uint64_t count = view->state.totals.vector_counts[index.definition().field_number()];
       expected_bytes = std::max(static_cast<const DenseIndex&>(index).EstimateMemoryBytes(count),
-                                index.disk_bytes());
+                                index.is_current ? 0 : index.disk_bytes());
     }
     bytes += std::max(index.memory_bytes(), expected_bytes);
   }

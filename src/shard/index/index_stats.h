@@ -12,11 +12,11 @@ namespace vectron::shard {
 void ForEachDenseIndex(const ReadView& view, absl::FunctionRef<void(DenseIndex&)> visit);
 void ForEachServingDenseIndex(const ReadView& view, absl::FunctionRef<void(DenseIndex&)> visit);
 
-// Returns the memory that the indexes take, or will take once the serving ones are loaded.
+// Returns the memory that the indexes take, or will once the serving ones are complete.
 uint64_t IndexBytesOf(const ShardState& state);
 // Returns all but the rates.
 ShardStats StatsOf(const ShardState& state);
-// See Shard::IsWarm.
+// See ShardUsage::is_warm.
 bool HasAllDeclaredIndexes(const ShardState& state);
 // Whether an index is behind, waits to replace another, or has been dropped since the last view.
 bool HasWorkForIndexer(const ShardState& state);

@@ -137,6 +137,11 @@ StatusOr<bool> CatchUpStep(ShardState& state, std::vector<Member> behind) {
   }
   if (indexes.empty()) return false;
   VECTRON_RETURN_IF_ERROR(state.RecordIfCorrupt(StepAndJoin(state, &indexes)));
+  // Building a large index leaves much of the heap free.
+  if (!indexes.empty() && indexes.front()->is_current &&
+      state.view()->state.hash.point_count > kLastNumbersMax) {
+    ReleaseFreeHeap();
+  }
   return !indexes.empty();
 }
 

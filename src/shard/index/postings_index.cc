@@ -148,7 +148,7 @@ IndexPtr PostingsIndex::Restart() const {
 SavedIndex PostingsIndex::saved() const {
   MutexLock lock(mutex_);
   if (unloaded_.has_value()) return *unloaded_;
-  SavedIndex saved{definition(), false, begin_};
+  SavedIndex saved{definition(), {}, begin_};
   for (const SegmentPtr& segment : postings_->segments()) {
     if (IsInMemory(segment) || !segment->damage().ok()) break;
     saved.files.push_back(segment->file());

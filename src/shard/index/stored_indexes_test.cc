@@ -58,7 +58,7 @@ TEST_F(StoredIndexesTest, AFewWritesAndRestartsRewriteNoIndex) {
     Put(round, 1, kCount);
     shard_->Tick();
     Restart();
-    EXPECT_EQ(shard_->Count(Below(100)).value(), 100 - round);
+    EXPECT_EQ(CountIn(*shard_, Below(100)).value(), 100 - round);
   }
   EXPECT_EQ(FilesIn(StateDir() + "/index"), files);
 }
@@ -70,12 +70,12 @@ TEST_F(StoredIndexesTest, DamageThatAReadFindsIsRepairedBeforeItAnswers) {
   Declare(declared_);
   const fs::path damaged = PostingsFiles().front();
   FlipByte(damaged, fs::file_size(damaged) / 2);
-  EXPECT_EQ(shard_->Count(Below(kCount - 1)).value(), kCount - 1);
+  EXPECT_EQ(CountIn(*shard_, Below(kCount - 1)).value(), kCount - 1);
   EXPECT_EQ(shard_->CorruptionStatus(), OkStatus());
   Declare(declared_);
   Restart();
   EXPECT_FALSE(fs::exists(damaged));
-  EXPECT_EQ(shard_->Count(Below(kCount - 1)).value(), kCount - 1);
+  EXPECT_EQ(CountIn(*shard_, Below(kCount - 1)).value(), kCount - 1);
 }
 
 TEST_F(StoredIndexesTest, TheScrubReplacesADamagedIndex) {
@@ -104,7 +104,7 @@ TEST_F(StoredIndexesTest, ABuildShowsProgressAndADroppedIndexLeavesNoFile) {
   is_paused.notify_all();
   Declare(declared_);
   EXPECT_EQ(shard_->Stats().unindexed_payload_count, 0u);
-  EXPECT_EQ(shard_->Count(Below(100)).value(), 90u);
+  EXPECT_EQ(CountIn(*shard_, Below(100)).value(), 90u);
   Restart();
   ASSERT_THAT(PostingsFiles(), ::testing::Not(::testing::IsEmpty()));
   Declare({});
@@ -123,7 +123,7 @@ TEST_F(StoredIndexesTest, WritesThatACrashLostLeaveNothingInTheIndex) {
   log_.pop_back();
   Start();
   Put(2'000, 500);
-  EXPECT_EQ(shard_->Count(Below(1'000)).value(), 500u);
+  EXPECT_EQ(CountIn(*shard_, Below(1'000)).value(), 500u);
 }
 
 TEST_F(StoredIndexesTest, AViewIgnoresLaterWrites) {
@@ -150,7 +150,7 @@ TEST_F(StoredIndexesTest, AViewIgnoresLaterWrites) {
     return OkStatus();
   });
   EXPECT_EQ(status, OkStatus());
-  EXPECT_EQ(shard_->Count(Below(10)).value(), 6u);
+  EXPECT_EQ(CountIn(*shard_, Below(10)).value(), 6u);
 }
 
 }  // namespace

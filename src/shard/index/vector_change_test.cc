@@ -39,9 +39,9 @@ class VectorChangeTest : public ShardFixture {
   // Applies a fence (model/fence.h), the log entry that announces a metadata change. It tells the
   // shard that `desired_` lists the vector fields as of version `map_version` of the cluster map.
   void CommitFence(uint64_t map_version) {
-    EXPECT_TRUE(
-        Append(EncodeFenceCommand({map_version, map_version}, *shard_->descriptor(), &desired_))
-            .ok());
+    EXPECT_TRUE(Append(EncodeFenceCommand({map_version, map_version}, *shard_->applied().descriptor,
+                                          &desired_))
+                    .ok());
   }
   static PointId IdOf(int number) { return PointId("p" + std::to_string(number)); }
   bool Put(int first, int end, const std::vector<std::string>& names) {
@@ -58,7 +58,7 @@ class VectorChangeTest : public ShardFixture {
   int HitCount(const std::string& name) const {
     SearchQuery query{.vector_name = name, .vector = {0, 0}, .k = 1000};
     query.params.set_exact(true);
-    const auto hits = shard_->Search(query, {});
+    const auto hits = SearchIn(*shard_, query, {});
     return hits.ok() ? static_cast<int>(hits->size()) : -1;
   }
   void ExpectHashIsValid() const {
@@ -77,26 +77,26 @@ TEST_F(VectorChangeTest, RecreatedFieldStartsEmpty) {
   desired_[1].added_version = 7;
   CommitFence(7);
   EXPECT_EQ(HitCount("b"), 0);
-  EXPECT_EQ(shard_->garbage().vector_count, 15u);
+  EXPECT_EQ(shard_->applied().garbage.vector_count, 15u);
   ASSERT_TRUE(Append(EncodeCommand(SetPayload{{IdOf(1), IdOf(11)}, R"({"x":1})"})).ok());
   ASSERT_TRUE(Put(12, 13, {"b"}));
   CommitFence(8);
   const auto check = [&] {
     EXPECT_EQ(HitCount("a"), 10);
     EXPECT_EQ(HitCount("b"), 1);
-    EXPECT_EQ(shard_->Count({}).value(), 15u);
-    EXPECT_EQ(shard_->Count(JsonFilter(R"({"must":{"has_vector":"b"}})")).value(), 1u);
+    EXPECT_EQ(CountIn(*shard_, {}).value(), 15u);
+    EXPECT_EQ(CountIn(*shard_, JsonFilter(R"({"must":{"has_vector":"b"}})")).value(), 1u);
     size_t vector_count = 0;
     for (const Record& record : ScrollAll(*shard_)) vector_count += record.vectors.size();
     EXPECT_EQ(vector_count, 11u);
     ExpectHashIsValid();
   };
   check();
-  const StateHash hash = shard_->CurrentStateHash();
+  const StateHash hash = shard_->applied().hash;
   LosePower();
   Start();
   check();
-  EXPECT_TRUE(shard_->CurrentStateHash() == hash);
+  EXPECT_TRUE(shard_->applied().hash == hash);
 
   ASSERT_TRUE(shard_->SaveSnapshot(dir_.Join("snapshot")).ok());
   Kill();
@@ -141,7 +141,7 @@ TEST_F(VectorChangeTest, CompactsAndExportsAfterAFieldIsRemoved) {
   Compaction compaction(shard_.get(), &cancelled);
   ASSERT_TRUE(compaction.Run().ok());
   ASSERT_TRUE(compaction.Commit().ok());
-  EXPECT_TRUE(shard_->garbage().empty());
+  EXPECT_TRUE(shard_->applied().garbage.empty());
   EXPECT_EQ(HitCount("b"), 200);
 
   const std::string dir = dir_.Join("snapshot");
@@ -173,10 +173,10 @@ TEST_F(VectorChangeTest, ReplicaCreatedWithAnAddedFieldKeepsItsVectors) {
 TEST_F(VectorChangeTest, FenceWithoutFieldChangesKeepsTheDescriptor) {
   Start();
   ASSERT_TRUE(Put(0, 3, {"a", "b"}));
-  const ShardDescriptorPtr before = shard_->descriptor();
+  const ShardDescriptorPtr before = shard_->applied().descriptor;
   CommitFence(1);
   CommitFence(kRecoveryVersionGap + 1);
-  EXPECT_TRUE(shard_->descriptor() == before);
+  EXPECT_TRUE(shard_->applied().descriptor == before);
 }
 
 // A jump of kRecoveryVersionGap in the cluster map version simulates an unsafe recovery of the
@@ -188,7 +188,7 @@ TEST_F(VectorChangeTest, KeepsAddedFieldMissingFromRecoveredCatalog) {
   CommitFence(5);
   ASSERT_TRUE(Put(0, 10, {"a", "c"}));
   desired_.pop_back();
-  EXPECT_FALSE(MatchesVectorFields(*shard_->descriptor(), desired_));
+  EXPECT_FALSE(MatchesVectorFields(*shard_->applied().descriptor, desired_));
   CommitFence(kRecoveryVersionGap + 4);
   CommitFence(kRecoveryVersionGap + 5);
   LosePower();
@@ -220,7 +220,7 @@ TEST_F(VectorChangeTest, KeepsRecreatedFieldIfRecoveredCatalogHasItsOldDefinitio
   CommitFence(kRecoveryVersionGap + 4);
   CommitFence(kRecoveryVersionGap + 5);
   EXPECT_EQ(HitCount("b"), 10);
-  EXPECT_FALSE(MatchesVectorFields(*shard_->descriptor(), desired_));
+  EXPECT_FALSE(MatchesVectorFields(*shard_->applied().descriptor, desired_));
 }
 
 TEST_F(VectorChangeTest, ReadsSucceedWhileAFieldIsRemoved) {
@@ -229,7 +229,7 @@ TEST_F(VectorChangeTest, ReadsSucceedWhileAFieldIsRemoved) {
   std::thread reader([&] {
     const std::vector<PointId> ids = {IdOf(0)};
     Status status;
-    while (status.ok() && !is_done) status = shard_->Get(ids, {.vectors = true}).status();
+    while (status.ok() && !is_done) status = GetFrom(*shard_, ids, {.vectors = true}).status();
     EXPECT_TRUE(status.ok()) << status;
   });
   for (uint64_t version = 1; version <= 50; ++version) {
@@ -249,7 +249,7 @@ TEST_F(VectorChangeTest, IndexRebuildKeepsConcurrentWrites) {
   desired_[0].on_disk = true;
   shard_->Declare({.vectors = desired_});
   const Deadline deadline = SystemRuntime().Now() + std::chrono::seconds(60);
-  for (int i = 0; shard_->descriptor()->vectors != desired_; i = (i + 1) % 500) {
+  for (int i = 0; shard_->applied().descriptor->vectors != desired_; i = (i + 1) % 500) {
     ASSERT_TRUE(SystemRuntime().Now() < deadline);
     shard_->Tick();
     ASSERT_TRUE(Append(EncodeCommand(DeletePoints{{IdOf(i)}})).ok());
@@ -257,7 +257,7 @@ TEST_F(VectorChangeTest, IndexRebuildKeepsConcurrentWrites) {
     ASSERT_TRUE(Put(i, i + 1, {"a"}));
     shard_->DoIndexWork(16);
   }
-  EXPECT_EQ(shard_->descriptor()->vectors, desired_);
+  EXPECT_EQ(shard_->applied().descriptor->vectors, desired_);
   EXPECT_EQ(HitCount("a"), 500);
   LosePower();
   Start();

@@ -68,10 +68,10 @@ class VectorsOnDiskTest : public ShardFixture {
   }
   // Calls `write` until the field has been indexed again with the other setting of on_disk.
   void ToggleOnDisk(const std::function<void(uint64_t step)>& write) {
-    std::vector<VectorConfig> desired = shard_->descriptor()->vectors;
+    std::vector<VectorConfig> desired = shard_->applied().descriptor->vectors;
     desired[0].on_disk = !desired[0].on_disk;
     shard_->Declare({.vectors = desired});
-    for (uint64_t step = 0; shard_->descriptor()->vectors != desired; ++step) {
+    for (uint64_t step = 0; shard_->applied().descriptor->vectors != desired; ++step) {
       shard_->Tick();
       shard_->DoIndexWork(256);
       if (step < 20) write(step);
@@ -106,12 +106,12 @@ TEST_F(VectorsInMemoryTest, AreStoredOnceAndCachedAgainAfterARestart) {
   EXPECT_LT(BytesIn(options_.dir), kFloatBytes * 16 / 10);
   Start();
   EXPECT_EQ(shard_->Stats().unindexed_vector_count, 0u);
-  EXPECT_FALSE(shard_->HasVectorsInMemory());
+  EXPECT_FALSE(shard_->usage().has_vectors_in_memory);
   ExpectEqualToModel();
   const uint64_t index_bytes = shard_->Stats().index_bytes;
   while (shard_->DoIndexWork(64)) {
   }
-  EXPECT_TRUE(shard_->HasVectorsInMemory());
+  EXPECT_TRUE(shard_->usage().has_vectors_in_memory);
   EXPECT_EQ(shard_->Stats().index_bytes, index_bytes);
   ExpectEqualToModel();
 }
@@ -258,7 +258,7 @@ TEST_F(VectorsOnDiskTest, OnDiskSettingCanBeToggledDuringWrites) {
     Start();
     while (shard_->DoIndexWork(64)) {
     }
-    EXPECT_EQ(shard_->HasVectorsInMemory(), !on_disk);
+    EXPECT_EQ(shard_->usage().has_vectors_in_memory, !on_disk);
     ExpectEqualToModel();
   }
 }
@@ -315,7 +315,7 @@ TEST_F(VectorsOnDiskTest, SearchesScoreExactlyDuringOverwritesAndCompaction) {
   SearchQuery query{.vector = std::vector<float>(kDimension), .k = kCount};
   query.params.set_exact(true);
   while (!is_done && !HasFailure()) {
-    const auto hits = shard_->Search(query, {});
+    const auto hits = SearchIn(*shard_, query, {});
     EXPECT_EQ(hits.status(), OkStatus());
     if (!hits.ok()) break;
     for (const ScoredRecord& hit : *hits) EXPECT_NEAR(hit.score, lengths.at(hit.record.id), 1e-5);
@@ -335,7 +335,7 @@ TEST_F(VectorsOnDiskTest, SearchDetectsACorruptVector) {
   Start();
   SearchQuery query{.vector = std::vector<float>(kDimension), .k = kCount};
   query.params.set_exact(true);
-  EXPECT_EQ(ReasonOf(shard_->Search(query, {}).status()), Reason::kCorruption);
+  EXPECT_EQ(ReasonOf(SearchIn(*shard_, query, {}).status()), Reason::kCorruption);
   EXPECT_EQ(ReasonOf(shard_->CorruptionStatus()), Reason::kCorruption);
 }
 
@@ -370,7 +370,7 @@ class MultivectorStorageTest : public VectorsInMemoryTest,
   void ExpectScores(uint64_t count) const {
     SearchQuery query{.vector = std::vector<float>(kDimension), .k = kPointCount};
     query.vector[0] = 1;
-    const auto hits = shard_->Search(query, {});
+    const auto hits = SearchIn(*shard_, query, {});
     ASSERT_EQ(hits.status(), OkStatus());
     ASSERT_EQ(hits->size(), count);
     for (const ScoredRecord& hit : *hits) {
@@ -380,7 +380,7 @@ class MultivectorStorageTest : public VectorsInMemoryTest,
   }
   void ExpectMemoryUse(bool on_disk) const {
     ExpectScores(kPointCount);  // A search fills the cache.
-    EXPECT_EQ(shard_->HasVectorsInMemory(), !on_disk);
+    EXPECT_EQ(shard_->usage().has_vectors_in_memory, !on_disk);
     EXPECT_LT(shard_->Stats().index_bytes, kHalfBytes / 10);
   }
 };

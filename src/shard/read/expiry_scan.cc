@@ -8,6 +8,8 @@
 #include "base/budget.h"
 #include "model/payload/datetime.h"
 #include "model/payload/predicate.h"
+#include "shard/shard.h"
+#include "shard/shard_state.h"
 #include "shard/store/record.h"
 #include "shard/store/store.h"
 
@@ -55,11 +57,9 @@ std::optional<int64_t> LatestTimeAt(PayloadValue payload, const PayloadPath& pat
   return latest_s;
 }
 
-}  // namespace
-
-StatusOr<ExpiryScan> ScanForExpired(const Store& store, const storage::Snapshot& snapshot,
-                                    const model::Expiry& rule, const ExpiryCutoff& cutoff,
-                                    const PointId& from) {
+StatusOr<ExpiryScan> Scan(const Store& store, const storage::Snapshot& snapshot,
+                          const model::Expiry& rule, const ExpiryCutoff& cutoff,
+                          const PointId& from) {
   std::optional<PayloadPath> path;
   if (!rule.field().empty()) {
     VECTRON_ASSIGN_OR_RETURN(path, PayloadPath::Parse(rule.field()));
@@ -96,6 +96,18 @@ StatusOr<ExpiryScan> ScanForExpired(const Store& store, const storage::Snapshot&
     }
   }
   VECTRON_RETURN_IF_ERROR(it->status());
+  return scan;
+}
+
+}  // namespace
+
+StatusOr<ExpiryScan> ScanForExpired(const Shard& shard, const model::Expiry& rule,
+                                    const ExpiryCutoff& cutoff, const PointId& from) {
+  VECTRON_ASSIGN_OR_RETURN(const auto state, shard.Load(Residency::kStoreOpen));
+  const ReadViewPtr view = state->view();
+  VECTRON_RETURN_IF_ERROR(state->CheckServeable(*view));
+  StatusOr<ExpiryScan> scan = Scan(*view->store, *view->snapshot, rule, cutoff, from);
+  if (!scan.ok()) return state->RecordIfCorrupt(scan.status());
   return scan;
 }
 

@@ -7,12 +7,11 @@
 #include "base/error.h"
 #include "base/ids.h"
 #include "model/point.h"
-#include "storage/database.h"
 #include "vectron/model/settings.pb.h"
 
 namespace vectron::shard {
 
-class Store;
+class Shard;
 
 // Says which points have expired.
 struct ExpiryCutoff {
@@ -34,8 +33,7 @@ struct ExpiryScan {
 
 // Reads a limited number of points, starting at `from`, and charges the work. If the rule's field
 // has several times, the latest counts. A point without one never expires.
-StatusOr<ExpiryScan> ScanForExpired(const Store& store, const storage::Snapshot& snapshot,
-                                    const model::Expiry& rule, const ExpiryCutoff& cutoff,
-                                    const PointId& from);
+StatusOr<ExpiryScan> ScanForExpired(const Shard& shard, const model::Expiry& rule,
+                                    const ExpiryCutoff& cutoff, const PointId& from);
 
 }  // namespace vectron::shard

@@ -130,13 +130,14 @@ TEST_F(FieldValuesTest, FacetCountsMatchPayloadsUnderWrites) {
     for (const std::string filter :
          {R"()", R"({"must":[{"key":"y","match":{"value":1}}]})", R"({"must":[{"has_id":[7]}]})"}) {
       auto expected = ExpectedCounts(filter);
-      const auto all = shard_->Aggregate(
-          {.spec = FieldAggregation{*PayloadPath::Parse("x"), 0}, .filter = JsonFilter(filter)});
+      const auto all = AggregateIn(*shard_, {.spec = FieldAggregation{*PayloadPath::Parse("x"), 0},
+                                             .filter = JsonFilter(filter)});
       ASSERT_TRUE(all.ok()) << all.status();
       ASSERT_EQ(all->counts, expected) << filter;
-      ASSERT_EQ(all->point_count, *shard_->Count(JsonFilter(filter)));
+      ASSERT_EQ(all->point_count, *CountIn(*shard_, JsonFilter(filter)));
       expected.resize(std::min<size_t>(expected.size(), 3));
-      const auto top_three = shard_->Aggregate(
+      const auto top_three = AggregateIn(
+          *shard_,
           {.spec = FieldAggregation{*PayloadPath::Parse("x"), 3}, .filter = JsonFilter(filter)});
       ASSERT_EQ(top_three->counts, expected) << filter;
     }
@@ -149,9 +150,9 @@ TEST_F(FieldValuesTest, FacetFailsIfResponseExceedsSizeLimit) {
   }
   AggregationQuery query{.spec = FieldAggregation{*PayloadPath::Parse("x"), 0}};
   ReadLimits limits{.bytes_max = 1'000};
-  EXPECT_EQ(ReasonOf(shard_->Aggregate(query, limits).status()), Reason::kResponseTooLarge);
+  EXPECT_EQ(ReasonOf(AggregateIn(*shard_, query, limits).status()), Reason::kResponseTooLarge);
   std::get<FieldAggregation>(query.spec).limit = 2;
-  EXPECT_THAT(shard_->Aggregate(query, limits)->counts,
+  EXPECT_THAT(AggregateIn(*shard_, query, limits)->counts,
               ElementsAre(Pair("value 0", 1), Pair("value 1", 1)));
 }
 
@@ -166,8 +167,8 @@ TEST_F(FieldValuesTest, OrderedScrollMatchesPayloadsUnderWrites) {
     OrderedIds expected = ExpectedOrder(filter, order);
     const uint32_t limit = 1 + static_cast<uint32_t>(random_.Below(100));
     expected.resize(std::min<size_t>(expected.size(), limit));
-    const auto page = shard_->Scroll(
-        {.limit = limit, .filter = JsonFilter(filter), .order_by = order}, kSelectAll);
+    const auto page = ScrollIn(
+        *shard_, {.limit = limit, .filter = JsonFilter(filter), .order_by = order}, kSelectAll);
     ASSERT_TRUE(page.ok()) << page.status();
     EXPECT_FALSE(page->next.has_value());
     OrderedIds found;
@@ -187,7 +188,7 @@ TEST_F(FieldValuesTest, LargeIntegersKeepTheirOrder) {
         Upsert({PointWithPayload(id, fmt::format(R"({{"x":{}}})", kLarge + int64_t(id)))}).ok());
   }
   const OrderBy order{.path = *PayloadPath::Parse("x"), .start_from = kLarge + 1};
-  const auto page = shard_->Scroll({.limit = 2, .order_by = order}, {});
+  const auto page = ScrollIn(*shard_, {.limit = 2, .order_by = order}, {});
   ASSERT_EQ(page->records.size(), 2u);
   EXPECT_EQ(page->records[0].id, PointId(1));
   EXPECT_EQ(page->records[1].id, PointId(2));
@@ -205,10 +206,10 @@ TEST_F(FieldValuesTest, SamplesAreRandomAndRepeatable) {
     const ScrollQuery query{.limit = 10,
                             .filter = JsonFilter(R"({"must":[{"key":"x","match":{"value":1}}]})"),
                             .sample_seed = seed};
-    const auto page = shard_->Scroll(query, {});
+    const auto page = ScrollIn(*shard_, query, {});
     ASSERT_TRUE(page.ok()) << page.status();
     ASSERT_EQ(page->records.size(), 10u);
-    const auto repeated = shard_->Scroll(query, {});
+    const auto repeated = ScrollIn(*shard_, query, {});
     for (size_t i = 0; i < 10; ++i) {
       EXPECT_EQ(repeated->records[i].id, page->records[i].id);
       ++seen[page->records[i].id];

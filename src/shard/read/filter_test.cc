@@ -148,7 +148,7 @@ class FilteredShardTest : public ShardFixture {
     std::set<PointId> ids;
     ScrollQuery query{.limit = 7, .filter = filter};
     for (;;) {
-      const auto page = shard_->Scroll(query, {});
+      const auto page = ScrollIn(*shard_, query, {});
       EXPECT_TRUE(page.ok()) << page.status();
       if (!page.ok()) return ids;
       for (const Record& record : page->records) EXPECT_TRUE(ids.insert(record.id).second);
@@ -160,7 +160,7 @@ class FilteredShardTest : public ShardFixture {
     SearchQuery query{.k = 1'000, .filter = filter};
     query.params.set_exact(true);
     query.vector.assign(options_.descriptor.vectors[0].dimension, 0.25f);
-    const auto hits = shard_->Search(query, {});
+    const auto hits = SearchIn(*shard_, query, {});
     EXPECT_TRUE(hits.ok()) << hits.status();
     std::set<PointId> ids;
     for (const ScoredRecord& hit : *hits) ids.insert(hit.record.id);
@@ -201,7 +201,7 @@ TEST_F(FilteredShardTest, IndexedFiltersMatchDirectEvaluationUnderWrites) {
     AddIndexOptions(schema, &filter);
     const std::set<PointId> expected = IdsFromModel(filter);
     ASSERT_EQ(IdsFromScroll(filter), expected) << json;
-    ASSERT_EQ(*shard_->Count(filter), expected.size()) << json;
+    ASSERT_EQ(*CountIn(*shard_, filter), expected.size()) << json;
     std::set<PointId> with_vector = expected;
     std::erase_if(with_vector, [this](const PointId& id) {
       const std::vector<NamedVector>& vectors = model_.points().at(id).point.vectors;
@@ -228,7 +228,7 @@ TEST_F(FilteredShardTest, TenantFilterIsolatesPointsUnderConcurrentWrites) {
                       .filter = JsonFilter(R"({"must":[{"key":"tenant","match":{"value":1}}]})")};
     query.vector.assign(options_.descriptor.vectors[0].dimension, 0.25f);
     while (!stop) {
-      const auto hits = shard_->Search(query, {.payload = true});
+      const auto hits = SearchIn(*shard_, query, {.payload = true});
       ASSERT_TRUE(hits.ok()) << hits.status();
       // Points with ids from 100 on never change tenants, so tenant 1 always has at least k points.
       ASSERT_EQ(hits->size(), 20u);
@@ -263,7 +263,8 @@ TEST_F(FilteredShardTest, IndexesAreBuiltDuringConcurrentWrites) {
   Thread reader("reader", ThreadPriority::kNormal, [&] {
     for (int field = 0; field < 20; ++field) {
       // The field's value is always 0, 1 or 2, so every point must match.
-      const auto all = shard_->Count(
+      const auto all = CountIn(
+          *shard_,
           JsonFilter(fmt::format(R"({{"must":{{"key":"f{}","range":{{"gte":0}}}}}})", field)));
       ASSERT_TRUE(all.ok()) << all.status();
       ASSERT_EQ(*all, kPoints) << field;
@@ -275,18 +276,18 @@ TEST_F(FilteredShardTest, IndexesAreBuiltDuringConcurrentWrites) {
   for (int field = 0; field < 20; ++field) {
     const FilterRef filter =
         JsonFilter(fmt::format(R"({{"must":{{"key":"f{}","match":{{"value":1}}}}}})", field));
-    ASSERT_EQ(*shard_->Count(filter), IdsFromModel(filter).size()) << field;
+    ASSERT_EQ(*CountIn(*shard_, filter), IdsFromModel(filter).size()) << field;
   }
 }
 
 TEST_F(FilteredShardTest, InvalidOrExpiredFilteredReadIsRejected) {
-  EXPECT_EQ(ReasonOf(shard_->Count(NonEmptyFieldFilter("a..b")).status()),
+  EXPECT_EQ(ReasonOf(CountIn(*shard_, NonEmptyFieldFilter("a..b")).status()),
             Reason::kInvalidArgument);
   const FilterRef filter = JsonFilter(R"({"must":[{"key":"a","is_null":true}]})");
   Budget expired({.clock = &SystemRuntime(), .deadline = SystemRuntime().Now()});
   const BudgetScope scope(&expired);
   ASSERT_TRUE(Upsert({MakePoint(PointId(1), &random_)}).ok());
-  EXPECT_EQ(ReasonOf(shard_->Count(filter).status()), Reason::kDeadlineExceeded);
+  EXPECT_EQ(ReasonOf(CountIn(*shard_, filter).status()), Reason::kDeadlineExceeded);
 }
 
 }  // namespace

@@ -44,9 +44,9 @@ class IdSetTest : public ShardFixture {
     for (const auto& [name, ids] : model_.id_sets()) {
       uint64_t count = 0;
       for (const auto& [id, stored] : model_.points()) count += ids.contains(id) ? 1 : 0;
-      ASSERT_EQ(*shard_->Count(InSet("must", name)), count) << name;
-      ASSERT_EQ(*shard_->Count(InSet("must_not", name)), model_.points().size() - count) << name;
-      const auto page = shard_->Scroll({.limit = 1'000, .filter = InSet("should", name)}, {});
+      ASSERT_EQ(*CountIn(*shard_, InSet("must", name)), count) << name;
+      ASSERT_EQ(*CountIn(*shard_, InSet("must_not", name)), model_.points().size() - count) << name;
+      const auto page = ScrollIn(*shard_, {.limit = 1'000, .filter = InSet("should", name)}, {});
       ASSERT_TRUE(page.ok()) << page.status();
       ASSERT_EQ(page->records.size(), count);
       for (const Record& record : page->records) ASSERT_TRUE(ids.contains(record.id));
@@ -59,22 +59,23 @@ class IdSetTest : public ShardFixture {
 TEST_F(IdSetTest, FilterReflectsSetAndPointChanges) {
   PutPoints(1, 20);
   EXPECT_EQ(*Change("team", Kind::kReplace, IdRange(11, 40)), 30u);
-  EXPECT_EQ(*shard_->Count(InSet("must", "team")), 10u);
+  EXPECT_EQ(*CountIn(*shard_, InSet("must", "team")), 10u);
   PutPoints(15, 25);  // some overwritten, some new
-  EXPECT_EQ(*shard_->Count(InSet("must", "team")), 15u);
+  EXPECT_EQ(*CountIn(*shard_, InSet("must", "team")), 15u);
   EXPECT_EQ(*Change("team", Kind::kAdd, IdRange(1, 12)), 10u);
   EXPECT_EQ(*Change("team", Kind::kRemove, {PointId(1), PointId(99), PointId(40)}), 2u);
-  EXPECT_EQ(*shard_->Count(InSet("must", "team")), 24u);
-  EXPECT_EQ(*shard_->Count(InSet("must_not", "team")), 1u);
+  EXPECT_EQ(*CountIn(*shard_, InSet("must", "team")), 24u);
+  EXPECT_EQ(*CountIn(*shard_, InSet("must_not", "team")), 1u);
   ASSERT_TRUE(Write(DeletePoints{{PointId(2)}}).ok());
-  EXPECT_EQ(*shard_->Count(InSet("must", "team")), 23u);
+  EXPECT_EQ(*CountIn(*shard_, InSet("must", "team")), 23u);
   PutPoints(1, 2);
-  EXPECT_EQ(*shard_->Count(InSet("must", "team")), 24u) << "a recreated point is still in the set";
+  EXPECT_EQ(*CountIn(*shard_, InSet("must", "team")), 24u)
+      << "a recreated point is still in the set";
 
   SearchQuery query{.vector = std::vector<float>(8, 1), .k = 100};
   query.params.set_exact(true);
   query.filter = InSet("must_not", "team");
-  const auto hits = shard_->Search(query, kSelectAll);
+  const auto hits = SearchIn(*shard_, query, kSelectAll);
   ASSERT_TRUE(hits.ok()) << hits.status();
   for (const ScoredRecord& hit : *hits) {
     EXPECT_EQ(hit.record.id, PointId(1));
@@ -88,11 +89,11 @@ TEST_F(IdSetTest, MissingSetIsAnError) {
   for (const char* clause : {"must", "must_not", "should"}) {
     const FilterRef filter = InSet(clause, "missing");
     const SearchQuery query{.vector = std::vector<float>(8, 1), .filter = filter};
-    EXPECT_TRUE(IsIdSetNotFound(shard_->Search(query, {}).status())) << clause;
-    EXPECT_TRUE(IsIdSetNotFound(shard_->Count(filter).status())) << clause;
-    EXPECT_TRUE(IsIdSetNotFound(shard_->Scroll({.filter = filter}, {}).status()));
+    EXPECT_TRUE(IsIdSetNotFound(SearchIn(*shard_, query, {}).status())) << clause;
+    EXPECT_TRUE(IsIdSetNotFound(CountIn(*shard_, filter).status())) << clause;
+    EXPECT_TRUE(IsIdSetNotFound(ScrollIn(*shard_, {.filter = filter}, {}).status()));
     const auto aggregation =
-        shard_->Aggregate({FieldAggregation{*PayloadPath::Parse("n")}, filter});
+        AggregateIn(*shard_, {FieldAggregation{*PayloadPath::Parse("n")}, filter});
     EXPECT_TRUE(IsIdSetNotFound(aggregation.status())) << clause;
     const auto written = Write(UpsertPoints{
         {MakePoint(PointId(1), &random_)}, UpdateMode::kUpsert, InSet(clause, "missing")});
@@ -102,8 +103,8 @@ TEST_F(IdSetTest, MissingSetIsAnError) {
   EXPECT_TRUE(IsIdSetNotFound(Change("missing", Kind::kRemove).status()));
   EXPECT_TRUE(IsIdSetNotFound(Change("a", Kind::kRename, {}, "missing").status()));
   EXPECT_EQ(*Change("missing", Kind::kDelete), 0u);
-  EXPECT_TRUE(IsIdSetNotFound(shard_->Scroll({.id_set = "missing"}, {}).status()));
-  EXPECT_TRUE(IsIdSetNotFound(shard_->Aggregate({IdSetAggregation{"missing"}}).status()));
+  EXPECT_TRUE(IsIdSetNotFound(ScrollIn(*shard_, {.id_set = "missing"}, {}).status()));
+  EXPECT_TRUE(IsIdSetNotFound(AggregateIn(*shard_, {IdSetAggregation{"missing"}}).status()));
 }
 
 TEST_F(IdSetTest, RenameReplacesSetAtomicallyAndIsIdempotent) {
@@ -111,12 +112,12 @@ TEST_F(IdSetTest, RenameReplacesSetAtomicallyAndIsIdempotent) {
   ASSERT_TRUE(Change("team", Kind::kReplace, IdRange(1, 3)).ok());
   ASSERT_TRUE(Change("next", Kind::kReplace, IdRange(3, 4)).ok());
   ASSERT_TRUE(Change("next", Kind::kAdd, IdRange(5, 9)).ok());
-  EXPECT_EQ(*shard_->Count(InSet("must", "team")), 3u);
+  EXPECT_EQ(*CountIn(*shard_, InSet("must", "team")), 3u);
   EXPECT_EQ(*Change("team", Kind::kRename, {}, "next"), 7u);
-  EXPECT_EQ(*shard_->Count(InSet("must", "team")), 7u);
-  EXPECT_TRUE(IsIdSetNotFound(shard_->Count(InSet("must", "next")).status()));
+  EXPECT_EQ(*CountIn(*shard_, InSet("must", "team")), 7u);
+  EXPECT_TRUE(IsIdSetNotFound(CountIn(*shard_, InSet("must", "next")).status()));
   EXPECT_EQ(*Change("team", Kind::kRename, {}, "next"), 0u);
-  EXPECT_EQ(*shard_->Count(InSet("must", "team")), 7u);
+  EXPECT_EQ(*CountIn(*shard_, InSet("must", "team")), 7u);
   ExpectEqualToModel();
 }
 
@@ -151,10 +152,10 @@ TEST_F(IdSetTest, SetsSurviveCrashesAndAreInSnapshots) {
   ASSERT_TRUE(shard_->SaveSnapshot(dir).ok());
   ASSERT_TRUE(Change("a", Kind::kDelete).ok());
   ASSERT_EQ(shard_->RestoreSnapshot(dir), OkStatus());
-  EXPECT_EQ(*shard_->Count(InSet("must", "a")), 4u);
+  EXPECT_EQ(*CountIn(*shard_, InSet("must", "a")), 4u);
   Replay();
   ExpectEqualToModel();
-  EXPECT_TRUE(IsIdSetNotFound(shard_->Count(InSet("must", "a")).status()));
+  EXPECT_TRUE(IsIdSetNotFound(CountIn(*shard_, InSet("must", "a")).status()));
 }
 
 TEST_F(IdSetTest, RandomWritesMatchModel) {

@@ -17,6 +17,7 @@ void PinnedViews::Pin(ReadViewPtr view, ViewLease lease, TimePoint now) {
   if (lease == ViewLease::kLong &&
       std::cmp_less(std::count_if(leases_.begin(), leases_.end(), is_other_long), kLongCountMax)) {
     end = now + kLongLease;
+    pinned.is_long = true;
   }
   pinned.end = std::max(pinned.end, end);
   if (leases_.size() <= kCountMax) return;
@@ -31,9 +32,11 @@ ReadViewPtr PinnedViews::Find(LogIndex index) const {
   return found == leases_.end() ? nullptr : found->second.view;
 }
 
-bool PinnedViews::HasOlderThan(LogIndex index) const {
+bool PinnedViews::IsInUse(LogIndex current) const {
   MutexLock lock(mutex_);
-  return !leases_.empty() && leases_.begin()->first < index;
+  if (leases_.empty()) return false;
+  const auto& [oldest, lease] = *leases_.begin();
+  return oldest < current || lease.is_long;
 }
 
 void PinnedViews::DropExpired(TimePoint now) {

@@ -26,8 +26,8 @@ class PinnedViews {
   void Pin(ReadViewPtr view, ViewLease lease, TimePoint now);
   // Returns null if no view with this log index is pinned.
   ReadViewPtr Find(LogIndex index) const;
-  // Whether a view from before this log index is pinned.
-  bool HasOlderThan(LogIndex index) const;
+  // Whether a view is pinned that is from before this log index, or that has had a long lease.
+  bool IsInUse(LogIndex current) const;
 
   void DropExpired(TimePoint now);
   void DropUpTo(LogIndex index);
@@ -36,6 +36,7 @@ class PinnedViews {
   struct Lease {
     ReadViewPtr view;
     TimePoint end = {};
+    bool is_long = false;
   };
   using Leases = std::map<LogIndex, Lease>;
 

@@ -32,7 +32,7 @@ class ShardSparseTest : public ShardFixture {
 
   using IdsAndScores = std::vector<std::pair<uint64_t, float>>;
   IdsAndScores Search(const SearchQuery& query, const Select& select = {}) const {
-    const auto results = shard_->Search(query, select);
+    const auto results = SearchIn(*shard_, query, select);
     EXPECT_TRUE(results.ok()) << results.status();
     IdsAndScores found;
     if (!results.ok()) return found;
@@ -89,7 +89,7 @@ TEST_F(ShardSparseTest, SearchAndTermCountsApplyFiltersAndHitsIncludeVectors) {
     EXPECT_EQ(Search(query, kSelectAll), expected);
 
     const auto aggregation =
-        shard_->Aggregate({SparseIndexAggregation{"words", {0, 3, 7, 90}}, query.filter});
+        AggregateIn(*shard_, {SparseIndexAggregation{"words", {0, 3, 7, 90}}, query.filter});
     ASSERT_TRUE(aggregation.ok()) << aggregation.status();
     EXPECT_EQ(aggregation->point_count, expected.size());
     std::vector<uint64_t> counts(4);
@@ -104,7 +104,7 @@ TEST_F(ShardSparseTest, SearchAndTermCountsApplyFiltersAndHitsIncludeVectors) {
   }
   query.k = 1;
   query.filter = {};
-  const auto best = shard_->Search(query, kSelectAll);
+  const auto best = SearchIn(*shard_, query, kSelectAll);
   ASSERT_TRUE(best.ok()) << best.status();
   ASSERT_EQ(best->size(), 1);
   const Record& record = best->front().record;
@@ -119,7 +119,7 @@ TEST_F(ShardSparseTest, TermCountsReflectWritesAndRestarts) {
   ASSERT_TRUE(Upsert({MakeSparsePoint(1, {2, 3}, {1, 1})}).ok());
   ASSERT_TRUE(Write(DeletePoints{{PointId(uint64_t{3})}}).ok());
   const auto check = [&] {
-    const auto aggregation = shard_->Aggregate({SparseIndexAggregation{"words", {1, 2, 3}}});
+    const auto aggregation = AggregateIn(*shard_, {SparseIndexAggregation{"words", {1, 2, 3}}});
     ASSERT_TRUE(aggregation.ok()) << aggregation.status();
     EXPECT_EQ(aggregation->point_count, 2);
     const std::vector<std::pair<AggregationValue, uint64_t>> expected = {
@@ -149,7 +149,7 @@ TEST_F(ShardSparseTest, RejectsInvalidSparseVectors) {
     EXPECT_EQ(ReasonOf(status), Reason::kInvalidArgument);
     EXPECT_NE(status.message().find(message), std::string_view::npos) << status;
   }
-  EXPECT_EQ(ReasonOf(shard_->Aggregate({SparseIndexAggregation{"small", {1}}}).status()),
+  EXPECT_EQ(ReasonOf(AggregateIn(*shard_, {SparseIndexAggregation{"small", {1}}}).status()),
             Reason::kInvalidArgument);
   EXPECT_EQ(shard_->Stats().point_count, 0);
 }

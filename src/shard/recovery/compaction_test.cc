@@ -54,12 +54,12 @@ TEST_F(CompactionTest, RemovesOneDeletedPointFromAllFilesAfterARestart) {
   Fill(300);
   Declare({.payload = {{"s", {.type = PayloadType::kKeyword}}}});
   Restart();
-  EXPECT_TRUE(shard_->garbage().empty());
+  EXPECT_TRUE(shard_->applied().garbage.empty());
   ASSERT_TRUE(Write(DeletePoints{{PointId(999)}}).ok());
   MakeDurable();
   Kill();
   Start();
-  EXPECT_EQ(shard_->garbage().vector_count, 1u);
+  EXPECT_EQ(shard_->applied().garbage.vector_count, 1u);
   ASSERT_TRUE(AnyFileContains(secret) && AnyFileContains(vector));
 
   Compact();
@@ -67,7 +67,7 @@ TEST_F(CompactionTest, RemovesOneDeletedPointFromAllFilesAfterARestart) {
   EXPECT_FALSE(AnyFileContains(vector));
   LosePower();
   Start();
-  EXPECT_TRUE(shard_->garbage().empty());
+  EXPECT_TRUE(shard_->applied().garbage.empty());
   ExpectEqualToModel();
 }
 
@@ -96,7 +96,7 @@ TEST_F(CompactionTest, DefragmentsIndexWithoutChangingFilteredSearchResults) {
       query.k = kCount;
       query.params.set_exact(true);
       query.filter = JsonFilter(R"({"must":[{"key":"n","range":{"lt":)" + bound + "}}]}");
-      const auto hits = shard_->Search(query, {}).value();
+      const auto hits = SearchIn(*shard_, query, {}).value();
       for (const ScoredRecord& hit : hits) ids.push_back(hit.record.id);
     }
     std::sort(ids.begin(), ids.end());
@@ -138,7 +138,7 @@ TEST_F(CompactionTest, FailureAfterDeletingTheOldCheckpointLosesNoData) {
   Start();
   ExpectEqualToModel();
   Compact();
-  EXPECT_TRUE(shard_->garbage().empty());
+  EXPECT_TRUE(shard_->applied().garbage.empty());
 }
 
 TEST_F(CompactionTest, CloseOnAFullDiskFailsAndKeepsTheOldCheckpoint) {

@@ -3,21 +3,13 @@
 #include <fmt/format.h>
 
 #include "shard/index/indexer.h"
+#include "shard/shard.h"
 #include "shard/shard_state.h"
 #include "shard/store/tenant_table.h"
 
 namespace vectron::shard {
 
-Status VerifyStoreFiles(const ShardState& state, const std::function<Status()>& check_cancelled) {
-  constexpr uint64_t kStepBytes = 8 << 20;
-  VECTRON_ASSIGN_OR_RETURN(const auto scrub, storage::FileScrub::Begin(state.database()));
-  while (true) {
-    VECTRON_RETURN_IF_ERROR(check_cancelled());
-    const auto step = scrub->Step(kStepBytes);
-    if (!step.ok()) return state.RecordIfCorrupt(step.status());
-    if (step->is_pass_complete) return OkStatus();
-  }
-}
+namespace {
 
 Status VerifyContents(const ShardState& state, const std::function<Status()>& check_cancelled) {
   const ReadViewPtr view = state.view();
@@ -37,6 +29,20 @@ Status VerifyContents(const ShardState& state, const std::function<Status()>& ch
   return Corruption(
       fmt::format("shard {}: the recorded sizes of {} tenants do not match their data",
                   state.shard_id().value(), wrong_count));
+}
+
+}  // namespace
+
+StatusOr<StateHash> VerifyShard(const Shard& shard, LogIndex marker_index,
+                                const std::function<Status()>& check_cancelled) {
+  VECTRON_ASSIGN_OR_RETURN(const auto state, shard.Load(Residency::kStoreOpen));
+  const std::optional<StateHash> hash = state->HashAt(marker_index);
+  if (!hash.has_value()) {
+    return MakeError(Reason::kUnavailable,
+                     "this replica restored a snapshot or restarted after the verification began");
+  }
+  VECTRON_RETURN_IF_ERROR(VerifyContents(*state, check_cancelled));
+  return *hash;
 }
 
 StatusOr<ScrubProgress> ShardScrub::Step(ShardState& state, uint64_t bytes_max) {

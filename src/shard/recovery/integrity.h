@@ -12,16 +12,19 @@
 
 namespace vectron::shard {
 
+class Shard;
 class ShardState;
 
 // Checks of a shard's files. Damage to the store is recorded in ShardState::CorruptionStatus. A
 // `check_cancelled` function is called regularly, and stops the check if it returns an error.
 
-// Verifies the checksums of all of the store's files.
-Status VerifyStoreFiles(const ShardState& state, const std::function<Status()>& check_cancelled);
-
 // Reads all stored data, and returns CORRUPTION unless it matches the maintained hash and sizes.
-Status VerifyContents(const ShardState& state, const std::function<Status()>& check_cancelled);
+// Returns the hash that this replica had at `marker_index`, for comparison with other replicas.
+// That entry, the *marker*, must have been created by EncodeDescriptorCommand. Returns UNAVAILABLE
+// if the replica has no hash for it: only the most recent ones are kept, and none survive a
+// restart.
+StatusOr<StateHash> VerifyShard(const Shard& shard, LogIndex marker_index,
+                                const std::function<Status()>& check_cancelled);
 
 struct ScrubProgress {
   uint64_t read_bytes = 0;

@@ -32,7 +32,7 @@ class ShardRecoveryTest : public ShardFixture {
     }
   }
 
-  uint64_t UnindexedCount() const { return shard_->UnindexedVectorCount(); }
+  uint64_t UnindexedCount() const { return shard_->backlog().vector_count; }
 };
 
 // The main recovery test: after a process crash or power loss at any point in a random workload,
@@ -61,7 +61,7 @@ TEST_P(ShardCrashTest, ReplayRestoresStateAfterAnyCrash) {
       }
     }
     const LogIndex durable = shard_->DurableIndex();
-    const StateHash hash = shard_->CurrentStateHash();
+    const StateHash hash = shard_->applied().hash;
     switch (random.Below(3)) {
       case 0:
         Kill();
@@ -79,7 +79,7 @@ TEST_P(ShardCrashTest, ReplayRestoresStateAfterAnyCrash) {
     EXPECT_GE(shard_->AppliedIndex(), durable);
     EXPECT_LE(shard_->AppliedIndex(), last());
     Replay();
-    EXPECT_EQ(shard_->CurrentStateHash(), hash);
+    EXPECT_EQ(shard_->applied().hash, hash);
     ExpectEqualToModel();
   }
 }
@@ -203,7 +203,7 @@ TEST_F(ShardRecoveryTest, ScrubDetectsCorruptionAndShardStopsServing) {
   ASSERT_TRUE(shard_->Close().ok());
   const auto scrub_all = [&]() -> Status {
     while (true) {
-      VECTRON_ASSIGN_OR_RETURN(const Shard::ScrubProgress progress, shard_->Scrub(1));
+      VECTRON_ASSIGN_OR_RETURN(const ScrubProgress progress, shard_->Scrub(1));
       if (progress.is_pass_complete) return OkStatus();
     }
   };
@@ -215,7 +215,7 @@ TEST_F(ShardRecoveryTest, ScrubDetectsCorruptionAndShardStopsServing) {
   FlipByte(blob, 30 + 200);  // in the first record, which follows the 30-byte file header
   SearchQuery query;
   query.vector.assign(100, 0);
-  EXPECT_TRUE(shard_->Search(query, {}).ok());
+  EXPECT_TRUE(SearchIn(*shard_, query, {}).ok());
   EXPECT_TRUE(shard_->CorruptionStatus().ok());
 
   const auto expect_corruption = [&](const Status& status) {
@@ -226,9 +226,9 @@ TEST_F(ShardRecoveryTest, ScrubDetectsCorruptionAndShardStopsServing) {
   expect_corruption(scrub_all());
   expect_corruption(shard_->CorruptionStatus());
   expect_corruption(shard_->Scrub(1).status());
-  expect_corruption(shard_->Search(query, {}).status());
-  expect_corruption(shard_->Get(std::vector<PointId>{PointId(1)}, kSelectAll).status());
-  expect_corruption(shard_->Scroll({}, {}).status());
+  expect_corruption(SearchIn(*shard_, query, {}).status());
+  expect_corruption(GetFrom(*shard_, std::vector<PointId>{PointId(1)}, kSelectAll).status());
+  expect_corruption(ScrollIn(*shard_, {}, {}).status());
   expect_corruption(shard_->SaveSnapshot(dir_.Join("snapshot")).status());
   expect_corruption(shard_->Close());
   const std::string command = log_[0].command;
@@ -260,7 +260,7 @@ TEST_F(ShardRecoveryTest, ReadDetectsCorruptionAndShardStopsServing) {
   FlipByte(FilesIn(StateDir() + "/store", ".blob").front(), 30 + 200);
   Start();
   const auto get = [&](uint64_t id) {
-    return shard_->Get(std::vector<PointId>{PointId(id)}, kSelectAll).status();
+    return GetFrom(*shard_, std::vector<PointId>{PointId(id)}, kSelectAll).status();
   };
   EXPECT_TRUE(get(1).ok());
   EXPECT_EQ(ReasonOf(get(0)), Reason::kCorruption) << get(0);
@@ -375,7 +375,7 @@ TEST_F(ShardRecoveryTest, StoredDescriptorOverridesOptions) {
   options_.descriptor.vectors[0].dimension = 4;
   options_.descriptor.version = 2;
   Start();
-  EXPECT_EQ(*shard_->descriptor(), descriptor);
+  EXPECT_EQ(*shard_->applied().descriptor, descriptor);
   options_.descriptor = descriptor;
   ExpectEqualToModel();
 }
@@ -395,7 +395,7 @@ TEST_F(ShardRecoveryTest, StoreThatStaysInErrorIsReopenedOnceTheDiskHasSpace) {
   WriteMany(20, &random);
   disk_.SetFull(true);
   shard_->RequestFlush();
-  EXPECT_TRUE(Eventually([&] { return !shard_->CheckStoreWritable().ok(); }));
+  EXPECT_TRUE(Eventually([&] { return !shard_->CheckWritable(DeletePoints{}).ok(); }));
   runtime.Advance(std::chrono::hours(1));
   shard_->Tick();
   EXPECT_TRUE(shard_->CorruptionStatus().ok()) << "a full disk must not stop reads";
@@ -421,9 +421,9 @@ TEST_F(ShardRecoveryTest, FullDiskRejectsWritesServesReadsAndResumes) {
   Mutex mutex;
   CondVar never_notified;
   MutexLock lock(mutex);
-  while (shard_->CheckStoreWritable().ok())
+  while (shard_->CheckWritable(DeletePoints{}).ok())
     never_notified.WaitFor(mutex, std::chrono::milliseconds(5));
-  EXPECT_EQ(ReasonOf(shard_->CheckStoreWritable()), Reason::kDiskFull);
+  EXPECT_EQ(ReasonOf(shard_->CheckWritable(DeletePoints{})), Reason::kDiskFull);
   // Applying this committed entry fails without any effect, and succeeds once there is free space.
   const WriteSession session{.session = 5, .sequence = 1};
   Point point = MakePoint(PointId(1), &random);
@@ -431,10 +431,10 @@ TEST_F(ShardRecoveryTest, FullDiskRejectsWritesServesReadsAndResumes) {
   EXPECT_EQ(shard_->AppliedIndex(), LogIndex(30));
 
   EXPECT_EQ(shard_->DurableIndex(), LogIndex(20));
-  EXPECT_TRUE(shard_->Scroll({}, kSelectAll).ok());
+  EXPECT_TRUE(ScrollIn(*shard_, {}, kSelectAll).ok());
 
   disk_.SetFull(false);
-  while (!shard_->CheckStoreWritable().ok()) {
+  while (!shard_->CheckWritable(DeletePoints{}).ok()) {
     shard_->Tick();
     never_notified.WaitFor(mutex, std::chrono::milliseconds(20));
   }
@@ -478,7 +478,7 @@ TEST_F(ShardRecoveryTest, RestoredSnapshotMatchesSource) {
     entries.push_back({LogIndex(index), Term(1), {}, log_[index - 1].command});
   }
   ASSERT_TRUE((*other)->Apply(entries).ok());
-  EXPECT_EQ((*other)->CurrentStateHash(), shard_->CurrentStateHash());
+  EXPECT_EQ((*other)->applied().hash, shard_->applied().hash);
   ExpectEqualToModel(**other);
   // The source is unaffected, and the copy works without the snapshot files.
   ExpectEqualToModel();

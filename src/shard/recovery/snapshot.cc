@@ -10,6 +10,7 @@
 #include "base/logging.h"
 #include "shard/index/index_stats.h"
 #include "shard/index/indexer.h"
+#include "shard/shard.h"
 #include "storage/file.h"
 #include "storage/file_scrub.h"
 #include "storage/files.h"
@@ -39,9 +40,21 @@ Status ReadThrough(const std::string& path) {
   }
 }
 
-}  // namespace
+Status VerifyStoreFiles(const ShardState& state, const ExportChecks& checks) {
+  constexpr uint64_t kStepBytes = 8 << 20;
+  VECTRON_ASSIGN_OR_RETURN(const auto scrub,
+                           storage::FileScrub::Begin(state.database(), checks.is_verified));
+  while (true) {
+    VECTRON_RETURN_IF_ERROR(checks.check_cancelled());
+    const auto step = scrub->Step(kStepBytes);
+    if (!step.ok()) return state.RecordIfCorrupt(step.status());
+    if (step->is_pass_complete) return OkStatus();
+  }
+}
 
-StatusOr<StateHash> WriteSnapshot(ShardState& state, const std::string& dir, SnapshotUse use) {
+// `backup` is null if the snapshot is for a replica.
+StatusOr<StateHash> WriteFiles(ShardState& state, const std::string& dir,
+                               const ExportChecks* backup) {
   VECTRON_RETURN_IF_ERROR(state.CheckServeable(*state.view()));
   VECTRON_RETURN_IF_ERROR(MakeDirectories(dir));
   // If this fails, older index files will do.
@@ -49,11 +62,13 @@ StatusOr<StateHash> WriteSnapshot(ShardState& state, const std::string& dir, Sna
   if (!indexes_saved.ok()) VECTRON_LOG_WARN("{}: {}", state.path(), indexes_saved.ToString());
   // Listed before the store is copied, so that they are not ahead of it.
   std::vector<SavedIndex> indexes = state.indexes.context().directory.saved();
-  std::erase_if(indexes, [use](const SavedIndex& index) {
-    if (use == SnapshotUse::kBackup && index.definition.kind() != IndexDefinition::DENSE)
-      return true;
+  std::erase_if(indexes, [backup](const SavedIndex& index) {
+    if (backup != nullptr && index.definition.kind() != IndexDefinition::DENSE) return true;
     Status status;
-    for (const IndexFilePtr& file : index.files) status.Update(ReadThrough(file->path()));
+    for (const IndexFilePtr& file : index.files) {
+      if (backup == nullptr || !backup->is_verified(file->path()))
+        status.Update(ReadThrough(file->path()));
+    }
     if (!status.ok()) VECTRON_LOG_WARN("leaving out an index: {}", status.ToString());
     return !status.ok();
   });
@@ -68,6 +83,20 @@ StatusOr<StateHash> WriteSnapshot(ShardState& state, const std::string& dir, Sna
   VECTRON_RETURN_IF_ERROR(CopyIndexes(std::move(indexes), IndexDirOf(dir)));
   VECTRON_RETURN_IF_ERROR(
       WriteFileAtomically(dir + kIndexBytesFile, std::to_string(IndexBytesOf(state))));
+  return hash;
+}
+
+}  // namespace
+
+StatusOr<StateHash> WriteSnapshot(ShardState& state, const std::string& dir) {
+  return WriteFiles(state, dir, /*backup=*/nullptr);
+}
+
+StatusOr<StateHash> ExportSnapshot(const Shard& shard, const std::string& dir,
+                                   const ExportChecks& checks) {
+  VECTRON_ASSIGN_OR_RETURN(const auto state, shard.Load(Residency::kStoreOpen));
+  VECTRON_ASSIGN_OR_RETURN(const StateHash hash, WriteFiles(*state, dir, &checks));
+  VECTRON_RETURN_IF_ERROR(VerifyStoreFiles(*state, checks));
   return hash;
 }
 

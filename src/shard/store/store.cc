@@ -70,6 +70,7 @@ storage::DatabaseOptions DatabaseOptionsOf(const Store::Options& options) {
   database.dir = options.dir;
   database.durability = storage::Durability::kFlush;
   database.create_if_missing = options.create_if_missing;
+  database.allows_read_only = options.allows_read_only;
   database.create_families_lazily = true;
   database.families.resize(5);
   database.families[Store::kMeta] = {"meta", FamilyProfile::kMeta, 1 << 20};

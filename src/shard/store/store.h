@@ -86,6 +86,7 @@ class Store {
     ShardDescriptorPtr descriptor;
     size_t write_buffer_bytes = 0;  // For the vectors column family.
     bool create_if_missing = false;
+    bool allows_read_only = false;            // See storage::DatabaseOptions.
     LogIndex applied;                         // Initial applied index of a new store.
     bool is_filling = false;                  // Whether a new store is the target of a resharding.
     std::shared_ptr<index::PageCache> cache;  // For NumberReader. May be null.

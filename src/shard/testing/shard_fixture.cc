@@ -16,6 +16,7 @@
 #include "model/payload/filter.h"
 #include "model/testing/json_filter.h"
 #include "shard/apply/command.h"
+#include "shard/read/shard_reader.h"
 #include "shard/recovery/integrity.h"
 
 namespace vectron::shard {
@@ -258,7 +259,7 @@ void ShardFixture::Replay() {
     const auto applied = ApplyLog(first, std::min<uint64_t>(first + 6, last().value()));
     ASSERT_TRUE(applied.ok()) << applied.status();
   }
-  EXPECT_TRUE(shard_->Serveable());
+  EXPECT_TRUE(shard_->applied().descriptor != nullptr);
 }
 
 void ShardFixture::Restart() {
@@ -270,8 +271,8 @@ void ShardFixture::Restart() {
 void ShardFixture::Declare(const DeclaredIndexes& declared) {
   shard_->Declare(declared);
   ASSERT_TRUE(Eventually([&] {
-    if (!shard_->IsWarm()) shard_->Tick();
-    return shard_->IsWarm();
+    if (!shard_->usage().is_warm) shard_->Tick();
+    return shard_->usage().is_warm;
   }));
 }
 
@@ -341,7 +342,7 @@ std::vector<Record> ShardFixture::ScrollAll(const Shard& shard) const {
   ScrollQuery query;
   query.limit = 7;
   while (true) {
-    StatusOr<ScrollPage> page = shard.Scroll(query, kSelectAll);
+    StatusOr<ScrollPage> page = ScrollIn(shard, query, kSelectAll);
     EXPECT_TRUE(page.ok()) << page.status();
     if (!page.ok()) return records;
     for (Record& record : page->records) records.push_back(std::move(record));
@@ -370,7 +371,7 @@ void ShardFixture::ExpectEqualToModel(const Shard& shard) const {
   query.params.set_exact(true);
   query.k = static_cast<uint32_t>(model_.points().size()) + 10;
   query.vector.assign(options_.descriptor.vectors[0].dimension, 0.25f);
-  const auto found = shard.Search(query, {});
+  const auto found = SearchIn(shard, query, {});
   ASSERT_TRUE(found.ok()) << found.status();
   std::map<PointId, float> distances;
   for (const auto& [id, stored] : model_.points()) {
@@ -389,7 +390,7 @@ void ShardFixture::ExpectEqualToModel(const Shard& shard) const {
 }
 
 void ShardFixture::ExpectIdSetsEqualToModel(const Shard& shard) const {
-  const auto aggregation = shard.Aggregate({IdSetAggregation{}});
+  const auto aggregation = AggregateIn(shard, {IdSetAggregation{}});
   ASSERT_TRUE(aggregation.ok()) << aggregation.status();
   ASSERT_EQ(aggregation->counts.size(), model_.id_sets().size());
   auto count_it = aggregation->counts.begin();
@@ -399,7 +400,7 @@ void ShardFixture::ExpectIdSetsEqualToModel(const Shard& shard) const {
     ScrollQuery query{.limit = 7, .id_set = name};
     std::set<PointId> found;
     do {
-      const auto page = shard.Scroll(query, {});
+      const auto page = ScrollIn(shard, query, {});
       ASSERT_TRUE(page.ok()) << page.status();
       for (const Record& record : page->records) found.insert(record.id);
       query.from = page->next;
@@ -425,7 +426,7 @@ void ShardFixture::ExpectSparseEqualToModel(const Shard& shard) const {
   query.vector = query_vector.values;
   query.indices = query_vector.indices;
   query.k = static_cast<uint32_t>(model_.points().size()) + 10;
-  const auto found = shard.Search(query, {});
+  const auto found = SearchIn(shard, query, {});
   ASSERT_TRUE(found.ok()) << found.status();
   std::map<PointId, double> scores;
   for (const ScoredRecord& hit : *found) scores[hit.record.id] = hit.score;
@@ -435,7 +436,7 @@ void ShardFixture::ExpectSparseEqualToModel(const Shard& shard) const {
     ASSERT_TRUE(scores.contains(id)) << id.ToString();
     EXPECT_NEAR(scores[id], product, 1e-5) << id.ToString();
   }
-  const auto aggregation = shard.Aggregate({SparseIndexAggregation{"words", {}}});
+  const auto aggregation = AggregateIn(shard, {SparseIndexAggregation{"words", {}}});
   ASSERT_TRUE(aggregation.ok()) << aggregation.status();
   EXPECT_EQ(aggregation->point_count, with_vector);
 }
@@ -532,6 +533,34 @@ std::string ShardFixture::StateDir() const {
     if (entry.is_directory()) found = entry.path().string();
   }
   return found;
+}
+
+StatusOr<std::vector<ScoredRecord>> SearchIn(const Shard& shard, const SearchQuery& query,
+                                             const Select& select, const ReadLimits& limits,
+                                             SearchExplanation* explanation) {
+  return ReadOnce(shard, [&](ShardReader& reader) {
+    if (explanation != nullptr) *explanation = {};
+    return reader.Search(query, select, limits, explanation);
+  });
+}
+
+StatusOr<std::vector<Record>> GetFrom(const Shard& shard, std::span<const PointId> ids,
+                                      const Select& select, const ReadLimits& limits) {
+  return ReadOnce(shard, [&](ShardReader& reader) { return reader.Get(ids, select, limits); });
+}
+
+StatusOr<ScrollPage> ScrollIn(const Shard& shard, const ScrollQuery& query, const Select& select,
+                              const ReadLimits& limits) {
+  return ReadOnce(shard, [&](ShardReader& reader) { return reader.Scroll(query, select, limits); });
+}
+
+StatusOr<uint64_t> CountIn(const Shard& shard, const FilterRef& filter, std::string_view tenant) {
+  return ReadOnce(shard, [&](ShardReader& reader) { return reader.Count(filter, tenant); });
+}
+
+StatusOr<AggregationResult> AggregateIn(const Shard& shard, const AggregationQuery& query,
+                                        const ReadLimits& limits) {
+  return ReadOnce(shard, [&](ShardReader& reader) { return reader.Aggregate(query, limits); });
 }
 
 }  // namespace vectron::shard

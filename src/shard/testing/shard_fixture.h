@@ -11,6 +11,8 @@
 
 #include "base/random.h"
 #include "base/testing/temp_dir.h"
+#include "shard/read/expiry_scan.h"
+#include "shard/recovery/snapshot.h"
 #include "shard/shard.h"
 #include "storage/testing/faulty_disk.h"
 
@@ -102,6 +104,19 @@ class ShardFixture : public ::testing::Test {
   Model model_;
   std::shared_ptr<Shard> shard_;
 };
+
+// Each of these is one call of a ShardReader.
+StatusOr<std::vector<ScoredRecord>> SearchIn(const Shard& shard, const SearchQuery& query,
+                                             const Select& select, const ReadLimits& limits = {},
+                                             SearchExplanation* explanation = nullptr);
+StatusOr<std::vector<Record>> GetFrom(const Shard& shard, std::span<const PointId> ids,
+                                      const Select& select, const ReadLimits& limits = {});
+StatusOr<ScrollPage> ScrollIn(const Shard& shard, const ScrollQuery& query, const Select& select,
+                              const ReadLimits& limits = {});
+StatusOr<uint64_t> CountIn(const Shard& shard, const FilterRef& filter,
+                           std::string_view tenant = {});
+StatusOr<AggregationResult> AggregateIn(const Shard& shard, const AggregationQuery& query,
+                                        const ReadLimits& limits = {});
 
 inline constexpr Select kSelectAll{.payload = true, .vectors = true, .vector_names = {}};
 
