@@ -99,6 +99,24 @@ def test_a_chunk_is_found_in_any_language_and_by_its_headings(client, tmp_path):
     client.delete_collection("words")
 
 
+@pytest.mark.parametrize(
+    ("field", "payload"),
+    [
+        ("body", {"body": "The moon"}),
+        ("body", {"body": ["Tides", "The moon"]}),
+        ("page.notes[].body", {"page": {"notes": [{"body": "The moon"}]}}),
+    ],
+)
+def test_the_passage_is_from_a_searched_field(client, field, payload):
+    client.create_collection("pages", {})
+    client.create_payload_index("pages", field, models.TextIndexParams(type="text", scoring=True))
+    payload = payload | {"url": "https://example.com/a-longer-string"}
+    client.upsert("pages", [models.PointStruct(id=1, vector={}, payload=payload)])
+    [hit] = vectron.search(client, "pages", "moon")
+    client.delete_collection("pages")
+    assert (hit.passage, hit.matches) == ("The moon", [(4, 8)]) and hit.passage in hit.text
+
+
 def test_tenants_and_strict_mode(client, shared_server, folder):
     vectron.index_folder(client, "shared", folder / "land.txt", model="fake", tenant="a")
     vectron.index_folder(client, "shared", folder / "book.pdf", tenant="b")

@@ -5,6 +5,7 @@ builds the same queries.
 """
 
 import dataclasses
+import re
 
 from vectron.data import text
 from vectron.data.errors import TransferError
@@ -23,6 +24,7 @@ _RERANKED_COUNT = 20
 _FIELD_WEIGHTS = {"section": 0.25}
 _HIGHLIGHT_LENGTH = 300
 _PASSAGE_LENGTH_MAX = 1000  # a whole chunk
+_KEY = re.compile(r'(?:^|\.)("[^"]*"|[^.\[]+)')  # in the path of a payload field
 
 
 @dataclasses.dataclass(frozen=True)
@@ -37,7 +39,7 @@ class Hit:
         passage: The part of `text` that best matches the question's words. If there is none, or the
             collection has no text index, it is the first 1,000 characters.
         matches: The (begin, end) of those words in `passage`, as in a slice.
-        text: The payload's `text`, or else its longest string.
+        text: The payload's `text`, or else its longest string. Fields with a text index go first.
         payload: The whole payload.
     """
 
@@ -109,11 +111,32 @@ def _source(point):
     return f"{name}:{payload['line']}" if payload.get("line") else name
 
 
-def _hit(point):
+def _strings_at(value, keys):
+    """Yields the strings at a path of a payload, including those in arrays."""
+    if isinstance(value, list):
+        for each in value:
+            yield from _strings_at(each, keys)
+    elif keys and isinstance(value, dict):
+        yield from _strings_at(value.get(keys[0]), keys[1:])
+    elif not keys and isinstance(value, str):
+        yield value
+
+
+def _indexed_texts(payload, fields):
+    """Returns the text of each of `fields` that has one. A field may be a path, such as a[].b."""
+    texts = {
+        field: "\n".join(_strings_at(payload, [key.strip('"') for key in _KEY.findall(field)]))
+        for field in fields
+    }
+    return {field: content for field, content in texts.items() if content}
+
+
+def _hit(point, text_fields):
     payload = point.get("payload") or {}
     strings = {key: value for key, value in payload.items() if isinstance(value, str)}
-    field = "text" if "text" in strings else max(strings, key=lambda k: len(strings[k]), default="")
-    content = strings.get(field, "")
+    texts = _indexed_texts(payload, text_fields) or strings
+    field = "text" if "text" in texts else max(texts, key=lambda k: len(texts[k]), default="")
+    content = texts.get(field, "")
     highlight = next((each for each in point.get("highlights", ()) if each["field"] == field), {})
     return Hit(
         id=point["id"],
@@ -177,7 +200,7 @@ class Searcher:
             request["highlight"] = {"length": _HIGHLIGHT_LENGTH}
         path = f"{collection_path(self._name)}/points/query"
         result = self._rest.call("POST", path, request, timeout_s=EMBEDDING_TIMEOUT_S)
-        return list(map(_hit, result["points"]))
+        return [_hit(point, self._text_fields) for point in result["points"]]
 
     def _first_stage(self, question, mode, limit):
         queries = []
