@@ -397,6 +397,8 @@ def test_watch_follows_changes_and_outlasts_a_missing_folder(tool, client, notes
         (["package.json", "a.js"], [], "documents"),
         (["rows.jsonl", *(f"{n}.py" for n in range(6))], [], None),
         (["rows.jsonl", *(f"{n}.md" for n in range(21))], [], "documents"),
+        (["rows.jsonl", "README.md", *(f"{n}.py" for n in range(21))], [], "documents"),
+        (["rows.jsonl", *(f"{n}.html" for n in range(21))], [], None),
     ],
 )
 def test_kind_of_a_mixed_folder(tool, tmp_path, files, options, kind):

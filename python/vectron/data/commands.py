@@ -32,9 +32,8 @@ _LOAD_OPTIONS = ("restart", "state_dir", "parallel", "shards", "replication_fact
 _DOCUMENT_OPTIONS = ("chunk_size", "source", "include", "watch", "allow_mass_delete")
 # These only tell documents from rows. A folder of documents is read whatever its suffixes are.
 _NOTE_SUFFIXES = (".md", ".markdown", ".mdx", ".txt", ".text", ".rst")
-_DOCUMENT_SUFFIXES = frozenset(
-    ".pdf .docx .html .htm .py .js .ts .go .rs .java .kt .c .cc .cpp .cs .rb .php .swift".split()
-)
+_CODE_SUFFIXES = ".py .js .ts .go .rs .java .kt .c .cc .cpp .cs .rb .php .swift".split()
+_DOCUMENT_SUFFIXES = frozenset([".pdf", ".docx", ".html", ".htm", *_CODE_SUFFIXES])
 _DATA_SET_EXTRAS_MAX = 5
 _DOCUMENTS_PER_STRAY_TABLE = 20  # A project often has a few data files for its tests.
 _LISTED_PATHS_MAX = 10
@@ -304,7 +303,9 @@ def _input_kind(args):
     # Git often ignores data files. They then count only if there are no documents.
     tables += filter(files.is_data_file, found if documents else _files_below(args.paths, ["!*"]))
     if tables and documents and not args.exclude:
-        if notes and not named and len(documents) > _DOCUMENTS_PER_STRAY_TABLE * len(tables):
+        # PDF or HTML files alone may be the originals of a table's rows.
+        written = documents if notes else [p for p in others if p.suffix.lower() in _CODE_SUFFIXES]
+        if not named and len(written) > _DOCUMENTS_PER_STRAY_TABLE * len(tables):
             return "documents"
         raise TransferError(
             f"the input has both rows ({tables[0]}) and documents ({documents[0]}). Choose with "

@@ -94,7 +94,10 @@ def find_files(paths):
             raise TransferError(f"{path} has no Parquet, JSONL, CSV or NumPy files")
         if others := [str(file) for file in files if not is_data_file(file)]:
             more = f" and {len(others) - 5} more" if len(others) > 5 else ""
-            print_status(f"warning: these files are not imported: {', '.join(others[:5])}{more}")
+            print_status(
+                f"warning: these files are not imported: {', '.join(others[:5])}{more}. To index "
+                "documents or source code instead, pass --as documents."
+            )
         found += filter(is_data_file, files)
     return found
 
