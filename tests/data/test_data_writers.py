@@ -159,6 +159,21 @@ def test_one_column_per_dimension(load, name, write):
     assert load(name) == {n: {"vector": v, "payload": {}} for n, v in enumerate(MATRIX.tolist())}
 
 
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"delimiter": ", "},
+        {"delimiter": "\t"},
+        {"delimiter": ",", "fmt": "%8.3f"},
+        {"delimiter": ",", "fmt": "%d"},
+    ],
+)
+def test_formats_of_savetxt(load, tmp_path, options):
+    matrix = [[7, 0, 0], [1, 20, 3]]
+    np.savetxt(tmp_path / "in.csv", matrix, **options)
+    assert vectors_of(load("in.csv")) == matrix
+
+
 def test_rows_with_missing_dimensions(load, tool, tmp_path):
     (tmp_path / "in.csv").write_text("V1,V2,n\n0.5,1.10,1\nNA,NA,2\n0.5,,3\n0.5,x,4\n")
     assert "row 3: 'V2' has no value" in tool.fails("import", load.name, "in.csv")

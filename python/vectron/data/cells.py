@@ -101,6 +101,8 @@ def _csv_rows(file):
     rows = csv.reader(lines, delimiter=file.delimiter)
     if file.header_row_count:
         next(rows)
+    else:
+        rows = (map(str.strip, row) for row in rows)
     return (dict(zip(file.names, map(Text, row))) or None for row in rows)
 
 

@@ -45,8 +45,10 @@ def _as_written(cell):
 
 def _is_data(cells):
     """Whether the first row of a file holds numbers, as numpy.savetxt writes, rather than names."""
-    types = {text_type(cell or "") for cell in cells}
-    return "number" in types and types <= {"number", "integer"}
+    types = {text_type((cell or "").strip()) for cell in cells}
+    # Integers may be the names that pandas gives to columns, unless one is repeated.
+    cannot_be_names = "number" in types or len(set(cells)) < len(cells)
+    return cannot_be_names and types <= {"number", "integer"}
 
 
 class _ColumnSurvey:
@@ -117,9 +119,11 @@ class CsvFile(Table):
         self.path = path
         self._is_from_spark = bool(_SPARK_FILE_NAME.fullmatch(path.name))
         first_line = next(read_lines(path), b"")
-        if path.name.lower().removesuffix(".gz").endswith(".tsv"):
+        first_text = first_line.decode(errors="replace").rstrip("\r\n")
+        is_tsv = path.name.lower().removesuffix(".gz").endswith(".tsv")
+        if is_tsv or _is_data(first_text.split("\t")):
             self.delimiter = "\t"
-        elif _is_data(first_line.decode(errors="replace").rstrip("\r\n").split(" ")):
+        elif _is_data(first_text.split(" ")):
             self.delimiter = " "
         else:
             self.delimiter = ";" if b";" in first_line and b"," not in first_line else ","
@@ -153,6 +157,8 @@ class CsvFile(Table):
                     f"the row has {len(cells)} cells, but the header has {len(self.names)}"
                 )
             else:
+                if not self.header_row_count:  # A format such as %10.5f pads the numbers.
+                    cells = [cell and Text(cell.strip()) for cell in cells]
                 record = dict(zip(self.names, cells))
                 for name, markers in nulls.items():
                     if record.get(name) and _as_written(record[name]) in markers:
