@@ -43,6 +43,7 @@ def measure(arguments, directory):
         "rows": workload.passages.rows,
         "options": json.loads(json.dumps(vars(arguments), default=str)),
         "engines": day.results,
+        "with_text_index": [engine.name for engine in engines if engine.has_text_index],
         "skipped": day.skipped,
     }
     with contextlib.ExitStack() as stack:

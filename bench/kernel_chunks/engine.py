@@ -24,6 +24,8 @@ class Engine(abc.ABC):
 
     # Memory that does not belong to the database, if it is a library.
     host_bytes = 0
+    # Whether it finds keywords with Vectron's text index.
+    has_text_index = False
 
     def __init__(self, name, directory):
         self.name = name

@@ -78,6 +78,7 @@ class Day:
         """
         # Another data set or other settings must not reuse the copy.
         settings = json.dumps(self.arguments.dense_config, sort_keys=True).encode()
+        settings += b"text index" if engine.has_text_index else b""
         variant = f"{kept_name}-{zlib.crc32(settings + self.workload.passages.vectors[0].data):08x}"
         kept = self.arguments.keep and self.arguments.keep / engine.name / variant
         if kept and kept.exists() and "load" not in self.arguments.phases:

@@ -1,7 +1,9 @@
 """One Vectron node. Writes use gRPC, and searches use REST, which has hybrid queries."""
 
+import contextlib
 import itertools
 import json
+import shutil
 import threading
 import time
 
@@ -16,20 +18,42 @@ from .engine import TIMEOUT_S, Engine
 
 _NAME = "passages"
 _PAYLOAD_INDEXES = {"path": "keyword", "area": "keyword", "line": "integer"}
+# This tokenizer has no stemmer or stop words by default, so its terms are those of data.py.
+_TEXT_INDEX = {"type": "text", "scoring": True, "tokenizer": "word"}
 _BATCH = 250
 _WRITERS = 4
 _REQUEST_TIMEOUT_S = 600
 _RETRIED = (grpc.StatusCode.RESOURCE_EXHAUSTED, grpc.StatusCode.UNAVAILABLE)
 
 
+def _has_text_scoring(binary, directory):
+    """Asks a temporary server in `directory`. Release 1.0 rejects a text index with scoring."""
+    directory.mkdir()
+    server = vectron_process.Server(binary, directory / "data", directory / "server.log")
+    with contextlib.closing(server):
+        server.start()
+        server.call("PUT", "/collections/probe", {"vectors": {}})
+        index = {"field_name": "text", "field_schema": _TEXT_INDEX}
+        status, response = server.http("PUT", "/collections/probe/index", index)
+    if status not in (200, 400):
+        raise BenchError(f"{binary}: creating a text index: {status} {response}")
+    shutil.rmtree(directory)
+    return status == 200
+
+
 class VectronEngine(Engine):
-    """`dense_config` is merged into the settings of the dense vector field."""
+    """Finds keywords with a text index if the binary can, and otherwise with a sparse vector.
+
+    `dense_config` is merged into the settings of the dense vector field.
+    """
 
     def __init__(self, name, directory, workload, binary, dense_config):
         super().__init__(name, directory)
         self.workload = workload
         self.binary = binary
         self.dense_config = dense_config
+        self.has_text_index = _has_text_scoring(binary, directory / "probe")
+        print_status(f"{name}: keywords use a {'text index' if self.has_text_index else 'vector'}")
         self._backups = directory / "backups"
         self._backup_numbers = itertools.count()
         self._channel = None
@@ -85,7 +109,11 @@ class VectronEngine(Engine):
     def create(self, collection, dimension, payload_indexes):
         path = f"/collections/{collection}"
         dense = {"size": dimension, "distance": "Cosine"} | self.dense_config
-        config = {"vectors": {"dense": dense}, "sparse_vectors": {"words": {"modifier": "idf"}}}
+        config = {"vectors": {"dense": dense}}
+        if self.has_text_index:
+            payload_indexes = payload_indexes | {"text": _TEXT_INDEX}
+        else:
+            config["sparse_vectors"] = {"words": {"modifier": "idf"}}
         self.server.call("PUT", path, config)
         for field, schema in payload_indexes.items():
             self.server.call("PUT", f"{path}/index", {"field_name": field, "field_schema": schema})
@@ -98,16 +126,19 @@ class VectronEngine(Engine):
         if count != expected:
             raise BenchError(f"{self.name}: {collection} has {count} points instead of {expected}")
 
-    def encode_points(self, points):
+    def _vectors(self, point):
+        dense = {"name": "dense", "values": point.vector.tolist()}
+        if self.has_text_index:
+            return [dense]
         # An analysis that is set replaces the default one, so it has no stop words.
         bm25 = {"average_length": self.workload.average_length, "analysis": {"stemmer": "none"}}
+        return [dense, {"name": "words", "bm25": bm25 | {"text": point.payload["text"]}}]
+
+    def encode_points(self, points):
         encoded = [
             {
                 "id": {"number": point.id},
-                "vectors": [
-                    {"name": "dense", "values": point.vector.tolist()},
-                    {"name": "words", "bm25": bm25 | {"text": point.payload["text"]}},
-                ],
+                "vectors": self._vectors(point),
                 "payload": json.dumps(point.payload),
             }
             for point in points
@@ -136,7 +167,10 @@ class VectronEngine(Engine):
         halves = []
         if search.vector is not None:
             halves.append({"query": search.vector.tolist(), "using": "dense"})
-        if search.text is not None:
+        if search.text is not None and self.has_text_index:
+            text = {"query": search.text, "syntax": False}
+            halves.append({"query": {"text": text}, "using": "text"})
+        elif search.text is not None:
             text = {"text": search.text, "model": "qdrant/bm25", "options": {"language": "none"}}
             halves.append({"query": text, "using": "words"})
         if len(halves) == 1:

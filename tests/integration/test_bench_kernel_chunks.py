@@ -66,6 +66,7 @@ def test_a_day_and_the_reuse_of_its_loaded_data(bench, tmp_path, monkeypatch):
 
     monkeypatch.setattr(measures, "memory_cgroup", no_cgroups)
     again = bench(keep, "--phases=limit,split")
+    assert again["with_text_index"] == ["vectron"]
     assert again["skipped"] == {"limit": "no cgroups"}
     assert list(again["engines"]["vectron"]) == ["split"]
     assert again["engines"]["vectron"]["split"]["shards"] == 2
