@@ -428,7 +428,7 @@ def test_text_column_is_embedded(tool, client, shared_server, stored_points, tmp
     points = stored_points(shared_server, "column")
     assert points[1]["vector"]["dense"] == [1, 2, 0, 0] and "dense" in points[4]["vector"]
     assert points[4]["payload"] == {"body": "1984", "year": 2026}
-    assert best(client, "column", "bm25", "tide", "qdrant/bm25")["year"] == 2023
+    assert search(client, "column", "tide", mode="keyword")[0].payload["year"] == 2023
 
     tool.ok("export", "column", "out")
     tool.ok("import", "column_copy", "out")
@@ -445,7 +445,61 @@ def test_overlong_text_is_one_bad_row(tool, tmp_path):
     assert "too large to process" in (tmp_path / "long.skipped.log").read_text()
 
 
-def test_text_column_adds_bm25_to_existing_vectors(tool, shared_server, stored_points, tmp_path):
+@pytest.mark.parametrize("column", ["body", "doc.body [é]", "正文"])
+def test_text_column_gets_a_text_index(tool, client, tmp_path, column):
+    name = f"indexed_{len(column)}"
+    rows = [{"id": 1, "org": org, column: f"Volcanoes of {org}"} for org in ("a", "b")]
+    arguments = ["import", name, write_jsonl(tmp_path / "in.jsonl", rows), "--text", column]
+    arguments += ["--tenant", "org"]
+    assert "text index only" in tool.run(*arguments, "--dry-run").stderr
+    assert not client.collection_exists(name)
+    for flags in ([], ["--append"]):
+        result = tool.run(*arguments, *flags)
+        assert result.code == 0 and "no vector" not in result.stderr
+    assert not client.get_collection(name).config.params.sparse_vectors
+    [hit] = search(client, name, "volcanos", tenant="b")
+    assert (hit.passage, hit.matches) == ("Volcanoes of b", [(0, 9)])
+
+
+@pytest.mark.parametrize(("column", "flags"), [("body", ["--exclude", "body"]), ('a"b', [])])
+def test_text_that_cannot_be_indexed_gets_a_bm25_vector(tool, client, tmp_path, column, flags):
+    name = f"unindexed_{len(column)}"
+    arguments = [write_jsonl(tmp_path / "in.jsonl", [{column: "Tides"}]), "--text", column, *flags]
+    tool.ok("import", name, *arguments)
+    assert [hit.payload for hit in search(client, name, "tide")] == [
+        {} if flags else {column: "Tides"}
+    ]
+    client.create_collection(f"{name}_plain", {})
+    message = tool.fails("import", f"{name}_plain", *arguments, "--append")
+    assert "cannot have a text index" in message
+
+
+def test_text_column_keeps_the_bm25_vector_of_a_collection(tool, client, shared_server, tmp_path):
+    config = {"sparse_vectors": {"bm25": {"modifier": "idf"}}}
+    rest(shared_server, "PUT", "/collections/rows_1_0", config)
+    write_jsonl(tmp_path / "in.jsonl", [{"body": "Tides"}])
+    tool.ok("import", "rows_1_0", "in.jsonl", "--text", "body", "--append")
+    assert best(client, "rows_1_0", "bm25", "tide", "qdrant/bm25") == {"body": "Tides"}
+    assert not client.get_collection("rows_1_0").payload_schema
+
+
+def test_text_column_adds_an_index_but_never_replaces_one(tool, client, shared_server, tmp_path):
+    def indexes():
+        return rest(shared_server, "GET", "/collections/hybrid")["payload_schema"]
+
+    def set_index(schema):
+        body = {"field_name": "body", "field_schema": schema}
+        rest(shared_server, "PUT", "/collections/hybrid/index?wait=true", body)
+
     write_jsonl(tmp_path / "in.jsonl", [{"id": 1, "embedding": [0.1, 2], "body": "Tides"}])
-    tool.ok("import", "hybrid", "in.jsonl", "--text", "body")
-    assert stored_points(shared_server, "hybrid")[1]["vector"].keys() == {"", "bm25"}
+    tool.ok("import", "hybrid", "in.jsonl")
+    arguments = ["import", "hybrid", "in.jsonl", "--text", "body"]
+    assert "--append" in tool.fails(*arguments) and not indexes()
+    tool.ok(*arguments, "--append")
+    assert search(client, "hybrid", "tide")[0].matches == [(0, 5)]
+
+    set_index({"type": "text", "scoring": True, "tokenizer": "word"})
+    tool.ok(*arguments, "--append")
+    assert indexes()["body"]["params"]["tokenizer"] == "word"
+    set_index("keyword")
+    assert "Delete that index" in tool.fails(*arguments, "--append")

@@ -17,7 +17,6 @@ from typing import NamedTuple
 
 import numpy as np
 
-from vectron.data import text
 from vectron.data.delimited import CsvFile
 from vectron.data.jsonl import JsonlFile, read_lines
 from vectron.data.npy import NumpyFile
@@ -300,9 +299,7 @@ class Row(NamedTuple):
             expected |= {field: cell} if is_one else cell
         expected = {field: cell for field, cell in expected.items() if cell is not None}
         document = self.cells.get(mapping.text)
-        computed = (
-            text.models(mapping.model) if type(document) in (str, Text) and document.strip() else {}
-        )
+        computed = mapping.text_models if type(document) in (str, Text) and document.strip() else {}
         return stored.keys() == expected.keys() | computed.keys() and all(
             _same_vector(cell, stored[name], datatypes.get(name)) for name, cell in expected.items()
         )

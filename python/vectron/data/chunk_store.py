@@ -54,7 +54,7 @@ class ChunkStore:
         self._scope = {} if tenant is None else {"shard_key": tenant}
         self._limits = {}  # the collection's strict mode, if that is enabled
         self._can_find_digests = True
-        self._has_bm25 = False  # Version 1.0 made collections with this vector, not text indexes.
+        self._has_bm25 = False
         self._unindexed = []  # the payload fields that still need a text index
 
     def open(self, model):
@@ -77,9 +77,7 @@ class ChunkStore:
             sharding = {"sharding_method": "custom"} if self._scope else {}
             self._rest.create_collection(self.name, {"vectors": dense} | sharding)
             self.open(self.model)
-        for field in self._unindexed:
-            index = {"field_name": field, "field_schema": {"type": "text", "scoring": True}}
-            self._rest.call("PUT", f"{self._path}/index?wait=true", index)
+        self._rest.create_indexes(self.name, dict.fromkeys(self._unindexed, text.INDEX))
 
     def digest(self, indexed_text):
         return hashlib.sha256(json.dumps([self.model, indexed_text]).encode()).hexdigest()[:32]
@@ -202,10 +200,8 @@ class ChunkStore:
         return points, page.get("next_page_offset")
 
     def _point(self, chunk, vectors):
-        models = text.models(self.model).items()
+        models = text.models(self.model, self._has_bm25).items()
         vector = {field: text.document(chunk.indexed_text, model) for field, model in models}
-        if not self._has_bm25:
-            del vector[text.BM25]
         if stored := vectors.get(chunk.payload["digest"]):
             vector[text.DENSE] = stored
         payload = {key: value for key, value in chunk.payload.items() if value is not None}

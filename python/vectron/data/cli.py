@@ -183,7 +183,7 @@ def _add_row_options(group):
         action="append",
         help="vector column, or FIRST..LAST for one column per dimension; can be repeated",
     )
-    add("--text", metavar="COLUMN", help="column from which to compute dense and BM25 vectors")
+    add("--text", metavar="COLUMN", help="column to index for keyword search, and to embed")
     payload = group.add_mutually_exclusive_group().add_argument
     payload("--flatten", metavar="COLUMN", help="store this column's members as payload fields")
     payload("--no-flatten", action="store_true", help="store the column payload as one field")

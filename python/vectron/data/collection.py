@@ -218,10 +218,11 @@ class Collection:
             if error.reason != "COLLECTION_EXISTS":
                 raise
 
+    def create_indexes(self, schemas):
+        self._rest.create_indexes(self.name, schemas)
+
     def set_indexes_and_metadata(self, settings):
-        for field, schema in settings.payload_indexes.items():
-            body = {"field_name": field, "field_schema": schema}
-            self._rest.call("PUT", f"{self._path}/index?wait=true", body)
+        self.create_indexes(settings.payload_indexes)
         if settings.metadata:
             self._grpc.call("ChangeCollection", name=self.name, metadata=settings.metadata)
 

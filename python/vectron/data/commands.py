@@ -11,7 +11,7 @@ import urllib.parse
 
 import msgspec
 
-from vectron.data import export, files, folder, qdrant, search_output, text
+from vectron.data import export, files, folder, qdrant, search_output
 from vectron.data.client import GrpcClient
 from vectron.data.collection import METRICS, Collection, without_nulls
 from vectron.data.documents import Cause, listing
@@ -215,10 +215,7 @@ def _import_rows(args, target):
     collection = None if args.dry_run else target.collection(args.collection)
     if collection and args.text is not None:
         if info := target.rest.collection_info(args.collection):
-            if not text.has_bm25(info["config"]):
-                problem = f"has no sparse vector field '{text.BM25}' for text"
-                raise TransferError(f"the collection {args.collection} {problem}")
-            source.use_model(text.model_for_collection(args.collection, info["config"], args.model))
+            source.fit_text(args.collection, info)
     print_status(source.describe())
     if collection and args.append and collection.unique_id():
         source.check_types(collection)

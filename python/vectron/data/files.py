@@ -164,8 +164,6 @@ class FileSource(Source):
     TransferError if the files cannot be read or the mapping is ambiguous.
     """
 
-    expects_vectors = True
-
     def __init__(self, paths, options, distance, companion=None):
         self._distance = distance
         self._stamps = [
@@ -184,6 +182,8 @@ class FileSource(Source):
         self.mapping = resolve(options, self._columns, self._tables[0].declared_vectors)
         self._guessed = guessed_columns(self.mapping, options, self._columns)
         self._require_same_layout()
+        if self.mapping.text is not None and not self.mapping.has_bm25:
+            self.missing_indexes = {text.payload_path(self.mapping.text): text.INDEX}
         if self.mapping.id is None:
             _require_numeric_order(paths)
             self.generated_ids = range(first := self.mapping.first_id, first + self.row_count)
@@ -193,9 +193,33 @@ class FileSource(Source):
         # The import may stop at a NaN, and then resume with the option that accepts it.
         return [dataclasses.replace(self.mapping, non_finite_as_null=False), self._stamps]
 
-    def use_model(self, model):
-        """Sets the model that embeds the text column."""
-        self.mapping = dataclasses.replace(self.mapping, model=model)
+    @property
+    def expects_vectors(self):
+        return bool(self.mapping.text is None or self.mapping.vectors or self.mapping.text_models)
+
+    def fit_text(self, name, info):
+        """Adapts the text column to the existing collection `name`, or raises TransferError.
+
+        `info` is the collection's REST description.
+        """
+        column, has_bm25 = self.mapping.text, text.has_bm25(info["config"])
+        path = text.payload_path(column)
+        if self.mapping.has_bm25 and not has_bm25:
+            reason = "is not stored in the payload" if path else 'has " or \\ in its name'
+            raise TransferError(
+                f"the column '{column}' {reason}, so it cannot have a text index, and the "
+                f"collection {name} has no sparse vector field '{text.BM25}' to use instead"
+            )
+        if has_bm25 or path in text.scored_fields(info):
+            self.missing_indexes = {}
+        elif path in (info.get("payload_schema") or {}):
+            # Replacing that index would change what filters match.
+            raise TransferError(
+                f"the field '{column}' of {name} has an index, but not a text index with scoring. "
+                "Delete that index, or use a new collection."
+            )
+        model = text.model_for_collection(name, info["config"], self.mapping.model)
+        self.mapping = dataclasses.replace(self.mapping, model=model, has_bm25=has_bm25)
 
     def describe(self):
         files = self._tables[0].path if len(self._tables) == 1 else f"{len(self._tables)} files"
@@ -248,7 +272,7 @@ class FileSource(Source):
                 raise TransferError("a sparse vector needs a name: use --vector NAME=COLUMN")
             metric = METRICS[self._distance if dimension else "Dot"]
             vectors.append({"name": name, "kind": kind, "dimension": dimension, "metric": metric})
-        if self.mapping.text is not None:
+        if self.mapping.has_bm25:
             vectors.append({"name": text.BM25, "kind": "VECTOR_KIND_SPARSE", "idf_weighting": True})
         if self.mapping.model:
             # Without a dimension, the server asks the model for it.

@@ -72,6 +72,7 @@ class Loader:
         if not state.finished:
             settings = self._prepare_collection() if state.creates_collection else None
             self._save()
+            collection.create_indexes(self._source.missing_indexes)
             self._read_datatypes()
             started = time.monotonic()
             self._write_points()

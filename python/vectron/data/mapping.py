@@ -62,8 +62,9 @@ class Mapping:
     flattened: str | None = None  # a column of objects whose members become payload fields
     fields: tuple[str, ...] = ()  # the columns that become one payload field each
     first_id: int = 0
-    text: str | None = None  # the column from which the server computes vectors
-    model: str | None = None  # embeds `text`. Without it, there is only a BM25 vector.
+    text: str | None = None  # the column to make searchable by keyword
+    model: str | None = None  # also embeds `text`
+    has_bm25: bool = False  # whether `text` gets a BM25 vector instead of a text index
     types: dict[str, str] = dataclasses.field(default_factory=dict)  # of the columns with Text
     non_finite_as_null: bool = False
     tenant: str | None = None  # the column that names each row's tenant
@@ -77,6 +78,11 @@ class Mapping:
         columns = columns.union(*self.ranges.values()) - {None, *self.ranges}
         vectors = self.vectors.keys() - self.ranges
         return Selection(columns, vectors, self.non_finite_as_null, self.nulls)
+
+    @functools.cached_property
+    def text_models(self):
+        """The model of each vector field that the server computes from the text."""
+        return text.models(self.model, self.has_bm25)
 
     def points(self, file, first_position, start=0):
         """Skips `start` rows of a Table, then yields a Point, a BadRow or None for each row.
@@ -144,7 +150,7 @@ class Mapping:
             if column.content == Content.PRINTED_FLOATS:
                 uses.append("only the printed digits")
         if name == self.text:
-            uses.append(text.describe(self.model))
+            uses.append(text.describe(self.model, self.has_bm25))
         if name == self.flattened:
             uses.append("one payload field per member")
         if name in self._field_set:
@@ -181,7 +187,7 @@ class Mapping:
         if self.text is not None and (value := _decoded(record.get(self.text))) is not None:
             if not isinstance(value, str):
                 raise ValueError(f"'{self.text}' is {reprlib.repr(value)}, but must be a string")
-            for field, model in text.models(self.model).items() if value.strip() else ():
+            for field, model in self.text_models.items() if value.strip() else ():
                 vectors[field] = Document(str(value), model)
         return vectors
 
@@ -495,6 +501,7 @@ def resolve(options, columns, declared_vectors=None):
     types |= {name: "number" for names in ranges.values() for name in names if name in types}
     types |= {name: "string" for name in (options.text, tenant) if name in types}
     types |= options.types
+    is_indexable = options.text in fields and text.payload_path(options.text)
     mapping = Mapping(
         id=id_column,
         vectors=vectors,
@@ -503,6 +510,7 @@ def resolve(options, columns, declared_vectors=None):
         first_id=options.first_id or 0,
         text=options.text,
         model=options.model,
+        has_bm25=options.text is not None and not is_indexable,
         types=types,
         non_finite_as_null=options.non_finite_as_null,
         tenant=tenant,

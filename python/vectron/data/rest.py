@@ -104,6 +104,12 @@ class Rest(abc.ABC):
             if error.reason != "COLLECTION_EXISTS":
                 raise
 
+    def create_indexes(self, name, schemas):
+        """Creates or replaces payload indexes. `schemas` has the `field_schema` of each field."""
+        for field, schema in schemas.items():
+            body = {"field_name": field, "field_schema": schema}
+            self.call("PUT", f"{collection_path(name)}/index?wait=true", body)
+
     @abc.abstractmethod
     def _send(self, method, path, data, timeout_s):
         """Returns the response's status, headers and body. Raises RequestFailed without one."""

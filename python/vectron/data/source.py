@@ -32,6 +32,7 @@ class Source(abc.ABC):
     has_unique_ids = True
     expects_vectors = False  # whether to warn about points that have no vector
     aliases = ()
+    missing_indexes = {}  # payload indexes that even an existing collection gets, as in Settings
     generated_ids = range(0)  # the ids that the rows get because they have none of their own
 
     @abc.abstractmethod

@@ -1,11 +1,22 @@
 """The fields that make text searchable: an embedding, and a text index or a BM25 vector."""
 
+import re
+
 from vectron.data.errors import TransferError
 
 DENSE = "dense"
 BM25 = "bm25"
 BM25_MODEL = "qdrant/bm25"
 CHUNK_FIELDS = ("section", "text")  # the payload fields with the words of a document's chunk
+INDEX = {"type": "text", "scoring": True}
+_UNQUOTED_KEY = re.compile(r"[A-Za-z0-9_\x80-\U0010ffff-]+")
+
+
+def payload_path(key):
+    """Returns the path of a top-level key as the server writes it, or None if it can have none."""
+    if '"' in key or "\\" in key:
+        return None
+    return key if _UNQUOTED_KEY.fullmatch(key) else f'"{key}"'
 
 
 def scored_fields(info):
@@ -14,27 +25,29 @@ def scored_fields(info):
     return sorted(name for name in indexes if (indexes[name].get("params") or {}).get("scoring"))
 
 
-def models(model):
+def models(model, with_bm25):
     """Returns the model of each vector field. `model` embeds the text, and may be None."""
-    return ({DENSE: model} if model else {}) | {BM25: BM25_MODEL}
+    return ({DENSE: model} if model else {}) | ({BM25: BM25_MODEL} if with_bm25 else {})
 
 
 def has_bm25(config):
+    """Whether a collection finds keywords with a vector, as those that release 1.0 made do."""
     return BM25 in (config["params"].get("sparse_vectors") or {})
 
 
 def document(text, model):
     """Returns the JSON from which the server computes a vector."""
-    if model != models(None)[BM25]:
+    if model != BM25_MODEL:
         return {"text": text, "model": model}
     # This tokenizer also splits Chinese, Japanese and Thai, and is otherwise like the default.
     return {"text": text, "model": model, "options": {"tokenizer": "multilingual"}}
 
 
-def describe(model):
+def describe(model, with_bm25):
+    keywords = f"vector '{BM25}'" if with_bm25 else "text index"
     if model:
-        return f"vectors '{DENSE}' (embedded by {model}) and '{BM25}'"
-    return f"vector '{BM25}' only, because no embedding model was named"
+        return f"vector '{DENSE}' (embedded by {model}) and {keywords}"
+    return f"{keywords} only, because no embedding model was named"
 
 
 def model_for_collection(name, config, model):
