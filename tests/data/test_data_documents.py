@@ -223,6 +223,16 @@ def test_html_is_read_as_a_browser_shows_it(read):
     ]
 
 
+@pytest.mark.parametrize("tag", ["<nav>", "<nav><svg>", '<div role="navigation">'])
+def test_unclosed_html_element_does_not_hide_the_page(read, tag):
+    page = f"{tag}<h1>Pumps</h1><div>Open it.</div><nav>Next</nav><script>let a;"
+    assert places(read("a.html", page)) == [(None, 1, ["Pumps"], "Pumps\n\nOpen it.")]
+
+
+def test_html_without_text_is_reported(read):
+    assert "no text" in read("a.html", "<nav>Home</nav><script>start()</script>").skip.reason
+
+
 def test_pdf_is_split_at_pages_and_bookmarks(read):
     content = read("a.PDF", pdf([["Open it."], [], ["Wait.", "2 Stop", "Close it.", "3"]], "Stop"))
     assert places(content) == [

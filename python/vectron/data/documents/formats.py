@@ -1,5 +1,6 @@
 """Extracts the text and the headings of each file format."""
 
+import collections
 import dataclasses
 import enum
 import html.parser
@@ -7,7 +8,7 @@ import importlib
 import re
 from typing import NamedTuple
 
-from vectron.data.documents import Unreadable
+from vectron.data.documents import Cause, Unreadable
 
 _TITLE_LENGTH_MAX = 200
 
@@ -109,7 +110,10 @@ def parse_text(text, suffix):
 
 
 class _HtmlText(html.parser.HTMLParser):
-    """Collects what a reader sees, without the navigation: a line for each block or table row."""
+    """Collects what a reader sees, without the navigation: a line for each block or table row.
+
+    `unclosed` has the positions of start tags that hide nothing, because they have no end tag.
+    """
 
     _INVISIBLE = frozenset("script style template noscript svg nav select".split())
     _LEVELS = {"title": 0} | {f"h{level}": level for level in range(1, 7)}
@@ -121,8 +125,10 @@ class _HtmlText(html.parser.HTMLParser):
         """.split()
     )
 
-    def __init__(self):
+    def __init__(self, unclosed):
         super().__init__()
+        self._unclosed = unclosed
+        self._open = collections.defaultdict(list)  # by tag, the positions of the open elements
         self.document = Document()
         self._parts = []  # of the current line
         self._source_line = None  # of its first word
@@ -132,10 +138,19 @@ class _HtmlText(html.parser.HTMLParser):
         self._has_own_text = False  # outside such links, unlike a line of a table of contents
         self._invisible_tag, self._invisible_depth = None, 0
 
+    def unclosed(self):
+        """Returns the positions of the open elements, if one of them hides the rest of the text."""
+        if not self._invisible_depth or self._invisible_tag in self.CDATA_CONTENT_ELEMENTS:
+            return set()
+        return set().union(*self._open.values())
+
     def handle_starttag(self, tag, attributes):
+        if tag in self._INVISIBLE or tag == "div":
+            self._open[tag].append(self.getpos())
+        hides = tag in self._INVISIBLE or (tag == "div" and ("role", "navigation") in attributes)
         if self._invisible_depth:
             self._invisible_depth += tag == self._invisible_tag
-        elif tag in self._INVISIBLE or (tag == "div" and ("role", "navigation") in attributes):
+        elif hides and (self.getpos() not in self._unclosed or tag in self.CDATA_CONTENT_ELEMENTS):
             self._invisible_tag, self._invisible_depth = tag, 1
         elif tag in ("td", "th") and self._source_line:
             self._parts.append(" | ")
@@ -151,6 +166,8 @@ class _HtmlText(html.parser.HTMLParser):
             self._is_preformatted |= tag == "pre"
 
     def handle_endtag(self, tag):
+        if self._open.get(tag):
+            self._open[tag].pop()
         if self._invisible_depth:
             self._invisible_depth -= tag == self._invisible_tag
         elif tag == "a":
@@ -188,11 +205,20 @@ class _HtmlText(html.parser.HTMLParser):
             self.document.append("")
 
 
-def parse_html(text):
-    parser = _HtmlText()
+def _read_html(text, unclosed=frozenset()):
+    parser = _HtmlText(unclosed)
     parser.feed(text)
     parser.close()
     parser.end_line()
+    return parser
+
+
+def parse_html(text):
+    parser = _read_html(text)
+    if unclosed := parser.unclosed():
+        parser = _read_html(text, unclosed)
+    if text.strip() and not parser.document.lines:
+        raise Unreadable("no text outside of scripts and navigation", Cause.UNSUPPORTED)
     return parser.document
 
 
