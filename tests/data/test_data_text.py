@@ -436,13 +436,34 @@ def test_text_column_is_embedded(tool, client, shared_server, stored_points, tmp
     assert config["embedding_models"] == {"dense": "org/topics"}
 
 
-def test_overlong_text_is_one_bad_row(tool, tmp_path):
-    rows = [{"body": "word " * (2000 if row == 8 else row)} for row in range(1, 21)]
+def test_overlong_text_is_stored_without_its_embedding(tool, client, tmp_path):
+    rows = [{"id": n, "org": "a", "body": "lava " * 2000 if n == 2 else "ice"} for n in range(1, 7)]
+    arguments = ["import", "unembedded", write_jsonl(tmp_path / "in.jsonl", rows), "--text", "body"]
+    summary = tool.ok(*arguments, "--model", "other", "--tenant", "org", "--batch-size", 4)
+    assert (summary["written"], summary["unembedded"], summary["verified"]) == (6, 1, True)
+    assert summary["first_unembedded"] == [f"{arguments[2]}, row 2"]
+    assert "too large to process" in (tmp_path / "unembedded.unembedded.log").read_text()
+    assert [hit.id for hit in search(client, "unembedded", "lava", mode="keyword")] == [2]
+    assert len(search(client, "unembedded", "lava", mode="dense")) == 5
+
+
+def test_import_of_rows_stops_if_the_model_rejects_all_texts(tool, provider, tmp_path, monkeypatch):
+    write_jsonl(tmp_path / "in.jsonl", [{"id": 1, "body": "Glaciers"}])
+    arguments = ["import", "all_rejected", "in.jsonl", "--text", "body", "--model", "other"]
+    tool.ok(*arguments)
+    monkeypatch.setattr(provider, "poison", "a")
+    monkeypatch.setattr(provider, "status", 400)
+    assert "poisoned" in tool.fails(*arguments, "--append")
+
+
+def test_overlong_text_is_reported_once_by_a_resumed_import(tool, tmp_path):
+    rows = [{"body": "word " * (2000 if row in (2, 6) else row)} for row in range(1, 9)]
+    rows[6]["body"] = 7
     arguments = ["import", "long", write_jsonl(tmp_path / "in.jsonl", rows), "--text", "body"]
-    arguments += ["--model", "other"]
-    assert "row 8: " in tool.fails(*arguments)
-    assert tool.ok(*arguments, "--skip-bad-rows")["written"] == 19
-    assert "too large to process" in (tmp_path / "long.skipped.log").read_text()
+    arguments += ["--model", "other", "--batch-size", 4]
+    assert "row 7: " in tool.fails(*arguments)
+    summary = tool.ok(*arguments, "--skip-bad-rows")
+    assert (summary["written"], summary["skipped"], summary["unembedded"]) == (7, 1, 2)
 
 
 @pytest.mark.parametrize("column", ["body", "doc.body [é]", "正文"])

@@ -7,6 +7,7 @@ library, NumPy or Arrow's scalars, and checks that the stored value means the sa
 
 import base64
 import csv
+import dataclasses
 import datetime
 import decimal
 import json
@@ -277,6 +278,9 @@ class Row(NamedTuple):
             if not is_same:
                 return f"{problem} in the collection"
         return None
+
+    def without_embedding(self):
+        return self._replace(mapping=dataclasses.replace(self.mapping, model=None))
 
     def _with_nulls(self, payload):
         """Replaces markers such as NA. This reading lacks the quotes that make one a string."""

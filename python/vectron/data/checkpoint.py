@@ -45,7 +45,7 @@ def digest(value):
 
 
 class SkipLog:
-    """A JSONL file that lists the skipped input rows in order. It is created on the first append.
+    """A JSONL file that lists input rows in order, each with an error. The first append creates it.
 
     `size_bytes` is the size that the log had at the last checkpoint. The constructor truncates the
     log to that size, because a resumed import reads and logs the later rows again.
@@ -62,7 +62,7 @@ class SkipLog:
             raise TransferError(f"{path} is missing or incomplete. Start again with --restart.")
 
     def append(self, batch, reasons):
-        """Durably logs skipped rows. `reasons` maps a row's index in `batch` to its error."""
+        """Durably logs rows. `reasons` maps a row's index in `batch` to its error."""
         with open(self.path, "ab") as file:
             for index, reason in sorted(reasons.items()):
                 entry = {"file": batch.origin, "row": batch.first_row + index, "reason": reason}
@@ -73,7 +73,7 @@ class SkipLog:
             self.size_bytes = file.tell()
 
     def positions(self):
-        """Yields each skipped row's zero-based position in the whole input."""
+        """Yields each logged row's zero-based position in the whole input."""
         if self.size_bytes:
             with open(self.path, "rb") as file:
                 yield from (msgspec.json.decode(line)["position"] for line in file)

@@ -12,7 +12,7 @@ import uuid
 from typing import NamedTuple
 
 from vectron.data import text
-from vectron.data.errors import RequestFailed, TransferError, print_status
+from vectron.data.errors import INVALID_REQUEST, RequestFailed, TransferError, print_status
 from vectron.data.rest import EMBEDDING_TIMEOUT_S, allowed_page_size, collection_path
 
 # The payload fields that say where a chunk is in its file. They can change without its id.
@@ -21,7 +21,6 @@ _IDENTITY_FIELDS = ("source", "path", "digest")
 _PAGE_SIZE = 1000
 _OPERATION_COUNT_MAX = 64
 _ID_NAMESPACE = uuid.UUID("6f1d0c0e-5a0b-4c56-9d0e-7b3f2a81c4d9")
-_INVALID_REQUEST = ("INVALID_ARGUMENT", "LIMIT_EXCEEDED", "REQUEST_TOO_LARGE")
 
 
 class NewChunk(NamedTuple):
@@ -214,22 +213,15 @@ class ChunkStore:
             self._call("PUT", "?wait=true", body, timeout_s=EMBEDDING_TIMEOUT_S)
             return []
         except RequestFailed as error:
-            if error.reason not in _INVALID_REQUEST:
+            if error.reason not in INVALID_REQUEST:
                 raise
             if len(chunks) == 1:
-                # An error that any text would cause, such as an unknown model, must stop the run.
-                if not self.model or self._embeds(chunks[0].indexed_text) or not self._embeds("a"):
+                tenant, content = self._scope.get("shard_key"), chunks[0].indexed_text
+                if not (
+                    self.model
+                    and text.is_rejected(self._rest, self.name, tenant, content, self.model)
+                ):
                     raise
                 return [(chunks[0], str(error).partition(": status ")[2].partition(": ")[2])]
         middle = len(chunks) // 2
         return self._upsert(chunks[:middle], vectors) + self._upsert(chunks[middle:], vectors)
-
-    def _embeds(self, content):
-        query = {"query": {"text": content, "model": self.model}, "using": text.DENSE, "limit": 1}
-        try:
-            self._call("POST", "query", query, timeout_s=EMBEDDING_TIMEOUT_S)
-        except RequestFailed as error:
-            if error.reason not in _INVALID_REQUEST:
-                raise
-            return False
-        return True

@@ -11,7 +11,7 @@ import urllib.parse
 import msgspec
 from google.protobuf import json_format
 
-from vectron.data import jsonl
+from vectron.data import jsonl, text
 from vectron.data.errors import RequestFailed, TransferError, print_status
 from vectron.data.points import Document, MultiVector, Point, SparseVector, TenantId, split_id
 from vectron.data.rest import EMBEDDING_TIMEOUT_S, allowed_page_size, collection_path
@@ -294,6 +294,14 @@ class Collection:
         for point in points:
             _encode_point(point, add())
         self._grpc.write("StoreVector", request)
+
+    def without_rejected_embedding(self, point):
+        """Returns the point without its dense vector if the model rejects the text, or else None."""
+        vectors = dict(point.vectors)
+        if type(document := vectors.pop(text.DENSE, None)) is Document:
+            if text.is_rejected(self._rest, self.name, split_id(point.id)[0] or None, *document):
+                return point._replace(vectors=vectors)
+        return None
 
     def get(self, ids):
         """Returns a dict from id to point, without the ids that do not exist."""

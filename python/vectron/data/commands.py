@@ -158,6 +158,7 @@ def _load(args, jobs, batch_size=_BATCH_SIZE):
         options = LoadOptions(
             checkpoint_path=state_dir / f"{stem}.checkpoint",
             skip_log_path=state_dir / f"{stem}.skipped.log",
+            unembedded_log_path=state_dir / f"{stem}.unembedded.log",
             batch_size=args.batch_size or batch_size,
             parallel=args.parallel or 4,
             config_overrides=without_nulls(overrides),

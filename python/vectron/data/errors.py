@@ -4,6 +4,9 @@ import sys
 
 from tqdm import tqdm
 
+# The server validates a request before writing it, so these reasons mean that nothing was written.
+INVALID_REQUEST = ("INVALID_ARGUMENT", "LIMIT_EXCEEDED", "REQUEST_TOO_LARGE")
+
 
 class TransferError(Exception):
     """The command cannot continue. The message is shown without a traceback."""

@@ -9,18 +9,24 @@ import time
 import msgspec
 
 from vectron.data import checkpoint, verify
-from vectron.data.errors import RequestFailed, TransferError, print_status, progress
+from vectron.data.errors import (
+    INVALID_REQUEST,
+    RequestFailed,
+    TransferError,
+    print_status,
+    progress,
+)
 from vectron.data.points import Document, Point, round_vector
 
 _CHECKPOINT_INTERVAL_S = 1
-# The server validates a request before writing it, so these errors mean that no point was written.
-_INVALID_REQUEST = ("INVALID_ARGUMENT", "LIMIT_EXCEEDED", "REQUEST_TOO_LARGE")
+_LISTED_ROWS_MAX = 10
 
 
 @dataclasses.dataclass(frozen=True)
 class LoadOptions:
     checkpoint_path: pathlib.Path
     skip_log_path: pathlib.Path
+    unembedded_log_path: pathlib.Path  # lists the rows that are stored without their embedding
     batch_size: int
     parallel: int  # requests in flight
     config_overrides: dict  # take precedence over the collection config that the source provides
@@ -46,6 +52,9 @@ class _State(msgspec.Struct):
     skip_log_bytes: int = 0
     vectorless_count: int = 0  # points that were written without any vector
     first_vectorless: str = ""  # file and row of the first such point
+    unembedded_count: int = 0  # written rows whose text the model rejected
+    first_unembedded: list[str] = []  # file and row of the first few
+    unembedded_log_bytes: int = 0
     finished: bool = False
 
 
@@ -62,6 +71,9 @@ class Loader:
         self._options = options
         self._state = self._initial_state()
         self._skip_log = checkpoint.SkipLog(options.skip_log_path, self._state.skip_log_bytes)
+        self._unembedded_log = checkpoint.SkipLog(
+            options.unembedded_log_path, self._state.unembedded_log_bytes
+        )
         self._next_save = 0
         self._byte_fields = []  # the vector fields whose datatype is uint8
 
@@ -103,7 +115,7 @@ class Loader:
                 f"warning: {state.vectorless_count} of {state.written_count} points have no "
                 f"vector, so no vector search finds them. The first is {state.first_vectorless}."
             )
-        return {
+        summary = {
             "collection": collection.name,
             "written": state.written_count,
             "replaced": state.replaced_count,
@@ -112,6 +124,15 @@ class Loader:
             "verified": self._options.verify,
             "load_seconds": round(load_s, 3),
         }
+        if state.unembedded_count:
+            print_status(
+                f"warning: the model rejected the text of {state.unembedded_count} rows. They are "
+                "stored without its vector, and keywords still find them. See "
+                f"{self._unembedded_log.path}."
+            )
+            summary["unembedded"] = state.unembedded_count
+            summary["first_unembedded"] = state.first_unembedded
+        return summary
 
     def _initial_state(self):
         options, name = self._options, self._collection.name
@@ -208,7 +229,7 @@ class Loader:
 
         def finish_oldest():
             batch, _, future = pending.popleft()
-            self._record(batch, future.result())
+            self._record(batch, *future.result())
             bar.update(len(batch.rows))
 
         try:
@@ -231,8 +252,12 @@ class Loader:
         self._save()
 
     def _write_batch(self, batch):
-        """Upserts the batch's valid rows. Returns the error for each bad row, by row index."""
-        rows = batch.rows
+        """Upserts the batch's valid rows.
+
+        Returns the errors of the bad rows, and those of the rows that were stored without their
+        embedding, each by row index.
+        """
+        rows, unembedded = list(batch.rows), {}
         reasons = {index: why for index, row in enumerate(rows) if (why := self._problem(row))}
 
         def write(indexes):
@@ -244,18 +269,25 @@ class Loader:
             try:
                 return self._collection.upsert([rows[index] for index in indexes])
             except RequestFailed as error:
-                if error.reason not in _INVALID_REQUEST:
+                if error.reason not in INVALID_REQUEST:
                     raise
                 if len(indexes) == 1:
-                    reasons[indexes[0]] = str(error).replace("point 0 (", "point (", 1)
-                    return
+                    return reject(indexes[0], str(error).replace("point 0 (", "point (", 1))
             write(indexes[: len(indexes) // 2])
             write(indexes[len(indexes) // 2 :])
 
-        write([index for index, row in enumerate(rows) if row and index not in reasons])
-        return reasons
+        def reject(index, reason):
+            if point := self._collection.without_rejected_embedding(rows[index]):
+                rows[index], unembedded[index] = point, reason
+                write([index])
+            else:
+                reasons[index] = reason
+                unembedded.pop(index, None)  # The row may have a second problem.
 
-    def _record(self, batch, reasons):
+        write([index for index, row in enumerate(rows) if row and index not in reasons])
+        return reasons, unembedded
+
+    def _record(self, batch, reasons, unembedded):
         state = self._state
         if reasons and not self._options.skip_bad_rows:
             self._save()
@@ -266,6 +298,12 @@ class Loader:
             )
         if reasons:
             self._skip_log.append(batch, reasons)
+        if unembedded:
+            self._unembedded_log.append(batch, unembedded)
+            state.unembedded_log_bytes = self._unembedded_log.size_bytes
+            state.unembedded_count += len(unembedded)
+            state.first_unembedded += map(batch.locate, sorted(unembedded))
+            del state.first_unembedded[_LISTED_ROWS_MAX:]
         for index, row in enumerate(batch.rows):
             if type(row) is Point and not row.vectors and index not in reasons:
                 state.vectorless_count += 1
@@ -280,8 +318,8 @@ class Loader:
 
     def _verify(self):
         source, collection = self._source, self._collection
-        skipped = self._skip_log.positions()
-        count = verify.verify_points(source, collection, self._options.batch_size, skipped)
+        positions = self._skip_log.positions(), self._unembedded_log.positions()
+        count = verify.verify_points(source, collection, self._options.batch_size, *positions)
         if self._state.creates_collection and source.has_unique_ids:
             verify.verify_count(collection, count)
         verify.verify_id_sets(source, collection)

@@ -2,7 +2,8 @@
 
 import re
 
-from vectron.data.errors import TransferError
+from vectron.data.errors import INVALID_REQUEST, RequestFailed, TransferError
+from vectron.data.rest import EMBEDDING_TIMEOUT_S, collection_path
 
 DENSE = "dense"
 BM25 = "bm25"
@@ -41,6 +42,26 @@ def document(text, model):
         return {"text": text, "model": model}
     # This tokenizer also splits Chinese, Japanese and Thai, and is otherwise like the default.
     return {"text": text, "model": model, "options": {"tokenizer": "multilingual"}}
+
+
+def is_rejected(rest, collection, tenant, content, model):
+    """Whether the model rejects this text in particular, for example as too long.
+
+    An error that any text would cause, such as an unknown model, does not count.
+    """
+
+    def embeds(probe):
+        query = {"query": document(probe, model), "using": DENSE, "limit": 1, "shard_key": tenant}
+        path = f"{collection_path(collection)}/points/query"
+        try:
+            rest.call("POST", path, query, timeout_s=EMBEDDING_TIMEOUT_S)
+        except RequestFailed as error:
+            if error.reason not in INVALID_REQUEST:
+                raise
+            return False
+        return True
+
+    return not embeds(content) and embeds("a")
 
 
 def describe(model, with_bm25):

@@ -34,9 +34,9 @@ def _difference(expected, stored, datatypes):
     return None
 
 
-def _expected_points(batches, skipped_positions):
+def _expected_points(batches, skipped_positions, unembedded_positions):
     """Yields (batch, {point id: (row index in the batch, point)}), omitting skipped rows."""
-    skipped = next(skipped_positions, None)
+    skipped, unembedded = next(skipped_positions, None), next(unembedded_positions, None)
     for batch in batches:
         expected = {}
         for index, row in enumerate(batch.rows):
@@ -44,18 +44,22 @@ def _expected_points(batches, skipped_positions):
                 skipped = next(skipped_positions, None)
             elif type(row) is BadRow:
                 raise VerificationFailed(f"{batch.locate(index)}: {row.reason}")
+            elif batch.position + index == unembedded:
+                unembedded = next(unembedded_positions, None)
+                expected[row.id] = index, row.without_embedding()
             elif row is not None:
                 expected[row.id] = index, row
         yield batch, expected
 
 
-def verify_points(source, collection, batch_size, skipped_positions=()):
+def verify_points(source, collection, batch_size, skipped_positions=(), unembedded_positions=()):
     """Checks that each stored point equals the last source row with its id, or raises.
 
     A row is a Point, whose vectors are rounded to the collection's datatypes and then compared bit
     by bit, or a cells.Row.
-    `skipped_positions` are the positions of the source rows to ignore, in ascending order. Returns
-    the number of points that were compared.
+    `skipped_positions` are the positions of the source rows to ignore, and `unembedded_positions`
+    those of rows whose text the model rejected, each in ascending order. Returns the number of
+    points that were compared.
     """
     datatypes = collection.settings().datatypes
     compared_count, has_differences = 0, False
@@ -68,7 +72,8 @@ def verify_points(source, collection, batch_size, skipped_positions=()):
     ):
         differences.execute("CREATE TABLE rows (id TEXT PRIMARY KEY, problem TEXT)")
         batches = source.expected(batch_size)
-        for batch, expected in _expected_points(batches, iter(skipped_positions)):
+        positions = iter(skipped_positions), iter(unembedded_positions)
+        for batch, expected in _expected_points(batches, *positions):
             stored = collection.get(expected) if expected else {}
             for point_id, (index, point) in expected.items():
                 if difference := _difference(point, stored.get(point_id), datatypes):
