@@ -163,10 +163,11 @@ def test_invalid_requests_are_rejected(make_cluster):
 
 
 def test_shards_follow_the_data(make_cluster):
-    node = make_cluster(1, "--memory-limit-bytes=512MiB").nodes[0]
-    size, point_count = 4_096, 6_500  # 102 MiB
-    index = {"m": 4, "ef_construct": 4}
-    node.call("PUT", PATH, {"vectors": {"size": size, "distance": "Dot", "hnsw_config": index}})
+    node = make_cluster(1, "--memory-limit-bytes=256MiB").nodes[0]  # Shards split at 19 MiB.
+    size, point_count = 4_096, 1_500  # 23 MiB
+    vectors = {"size": size, "distance": "Dot", "hnsw_config": {"m": 4, "ef_construct": 4}}
+    # With codes, the vectors would only be cached, and would not count toward the shard's size.
+    node.call("PUT", PATH, {"vectors": vectors, "quantization_config": "Disabled"})
     assert shard_count(node) == 1
     for first in range(0, point_count, 100):
         points = [
@@ -175,9 +176,9 @@ def test_shards_follow_the_data(make_cluster):
         node.call("PUT", f"{PATH}/points", {"points": points})
     wait_until(lambda: shard_count(node) > 1, "a split", timeout_s=120)
     assert count(node) == point_count
-    node.call("POST", f"{PATH}/points/delete", {"points": list(range(100, point_count))})
+    node.call("POST", f"{PATH}/points/delete", {"points": list(range(20, point_count))})
     wait_until(lambda: shard_count(node) == 1, "a merge", timeout_s=120)
-    assert count(node) == 100
+    assert count(node) == 20
 
 
 def test_a_target_that_is_lost_in_the_switch_can_be_refilled(make_cluster):
