@@ -194,6 +194,7 @@ def test_lost_shard_is_replaced_and_its_points_can_come_back(
     second = cluster.add()
     create(first, shard_number=2, replication_factor=1)
     write(first)
+    first.call("PUT", f"{PATH}/id-sets/all", {"ids": list(range(POINT_COUNT))})
     second.stop()
     preview, recovered = recover_shard(first)
     assert "replaced by an empty shard" in preview and recovered.returncode == 0, recovered

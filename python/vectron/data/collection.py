@@ -325,6 +325,16 @@ class Collection:
         sets = self._grpc.call("ListIdSets", collection=self.name).id_sets
         return [f"{each.tenant}/{each.name}" if each.tenant else each.name for each in sets]
 
+    def has_whole_id_set(self, name):
+        """Whether all shards have the set. One that replaced a lost shard does not."""
+        try:
+            next(self.read_id_set(name), None)
+        except RequestFailed as error:
+            if error.reason != "INVALID_ARGUMENT" or "has no id set" not in str(error):
+                raise
+            return False
+        return True
+
     def read_id_set(self, name):
         """Yields the ids in order, without their tenant."""
         tenant, _, name = name.rpartition("/")

@@ -138,12 +138,7 @@ class Exporter:
         self._save()
         if not manifest.parts or manifest.next_id is not None:
             self._write_points(batch_size, resumed_at)
-        manifest.id_sets = {}
-        for number, name in enumerate(collection.id_set_names()):
-            lines = (msgspec.json.encode(each) + b"\n" for each in collection.read_id_set(name))
-            manifest.id_sets[name] = self._write_file(
-                f"id-set-{number:05}.jsonl", lambda file, lines: file.writelines(lines), lines
-            )
+        self._write_id_sets()
         written = ExportSource(self._directory, manifest)
         if should_verify:
             self._verify(written, batch_size)
@@ -180,6 +175,19 @@ class Exporter:
                     manifest.next_id = next_id
                     self._save()
                     rows, size_bytes = [], 0
+
+    def _write_id_sets(self):
+        manifest, collection = self._manifest, self._collection
+        manifest.id_sets = {}
+        for number, name in enumerate(collection.id_set_names()):
+            # An import would replace the whole set with the part that is left.
+            if not collection.has_whole_id_set(name):
+                print_status(f"warning: the id set {name} is left out, because a shard lacks it")
+                continue
+            lines = (msgspec.json.encode(each) + b"\n" for each in collection.read_id_set(name))
+            manifest.id_sets[name] = self._write_file(
+                f"id-set-{number:05}.jsonl", lambda file, lines: file.writelines(lines), lines
+            )
 
     def _write_part(self, rows):
         manifest = self._manifest
