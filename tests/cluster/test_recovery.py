@@ -310,3 +310,17 @@ def test_workers_outlive_the_only_placement_member(make_cluster, tmp_path):
     wait_until(lambda: other.http("PUT", "/collections/new", body)[0] in (200, 409))
     survivor.restart()
     assert read(survivor) == set(range(POINT_COUNT))
+
+
+def test_export_salvages_a_damaged_block_of_a_single_node(
+    make_cluster, binary, tmp_path, monkeypatch
+):
+    (node,) = make_cluster(1).nodes
+    create(node, shard_number=1)
+    write(node)
+    node.client("admin", "compact", collection="c")
+    node.stop()
+    damage_file(files_of_kind(node.data_dir, "table")[0], "flipped", None)
+    monkeypatch.setenv("VECTRON_BINARY", str(binary))
+    found = export(tmp_path / "export", "--data-dir", node.data_dir)
+    assert POINT_COUNT * 0.9 < len(found) < POINT_COUNT

@@ -56,12 +56,24 @@ def _connect_in_place(path, collection, api_key):
         return None  # A server would take it for a new node.
     with contextlib.suppress(embedded.EmbeddedError), contextlib.ExitStack() as cleanup:
         server = cleanup.enter_context(embedded.connect(path, api_key=api_key))
-        groups = _rest(server).call("GET", "/cluster/status")["groups"]
-        shards = [group for group in groups if group.get("collection") == collection]
-        if not any("failure" in replica for shard in shards for replica in shard["replicas"]):
+        if _is_intact(server, collection):
             cleanup.pop_all()
             return server
     return None
+
+
+def _is_intact(server, collection):
+    groups = _rest(server).call("GET", "/cluster/status")["groups"]
+    shards = [group for group in groups if group.get("collection") == collection]
+    if any("failure" in replica for shard in shards for replica in shard["replicas"]):
+        return False
+    # A server finds a damaged block only when it reads it, which would be during the export.
+    command = [binary.find(), "admin", "verify", "--server", server.grpc_address]
+    environment = {**os.environ, "VECTRON_API_KEY": server.api_key or ""}
+    completed = subprocess.run(
+        [*command, "--collection", collection], capture_output=True, env=environment
+    )
+    return not shards or completed.returncode == 0
 
 
 def _copy(path, copy):
