@@ -3,11 +3,13 @@
 import contextlib
 import math
 import shutil
+import subprocess
+import sys
 
 import pytest
 import release_fixture as fixture
 
-from vectron_tools import vectron_process
+from vectron_tools import ROOT, vectron_process
 
 ARCHIVES = sorted(fixture.FIXTURES.glob("*.tar.xz"))
 PRODUCTS = "/collections/shop"  # An alias.
@@ -69,6 +71,18 @@ def test_a_node_that_is_held_back_does_not_convert_its_directory(run, tmp_path):
     before = (tmp_path / "data/FORMAT").read_text()
     refused = run("serve", "--data-dir", tmp_path / "data", "--cluster-version-max=1")
     assert refused.returncode == 4 and "without a way back" in refused.stderr
+    assert (tmp_path / "data/FORMAT").read_text() == before
+
+
+def test_an_export_does_not_convert_the_directory(binary, tmp_path, monkeypatch):
+    shutil.unpack_archive(fixture.FIXTURES / "1.0.0.tar.xz", tmp_path)
+    before = (tmp_path / "data/FORMAT").read_text()
+    monkeypatch.setenv("VECTRON_BINARY", str(binary))
+    arguments = ["shop", tmp_path / "export", "--format=jsonl", "--data-dir", tmp_path / "data"]
+    command = [sys.executable, "-m", "vectron", "export", *arguments]
+    subprocess.run(command, check=True, cwd=ROOT / "python", timeout=120)
+    lines = (tmp_path / "export/points-00000.jsonl").read_text().splitlines()
+    assert len(lines) == len(fixture.products(True))
     assert (tmp_path / "data/FORMAT").read_text() == before
 
 

@@ -13,7 +13,7 @@ from vectron.data.errors import TransferError, print_status
 from vectron.data.rest import Endpoint, RestClient, Retrier
 
 # The layout is that of src/server/data_dir.h.
-_FORMAT = "vectron data, format 2\n"
+_FORMAT_OF_1_0 = b"vectron data, format 2\n"
 _NODE_FILES = ("FORMAT", "identity*", "generation*", "map", "time", "raft", "placement", "shards")
 _IMMUTABLE_SUFFIXES = (".sst", ".blob")
 _REPLICA_NAME = re.compile(r"shard-\d+-r\d+$")
@@ -26,8 +26,8 @@ def connect(path, collection, scratch_parent, api_key):
     """Yields an embedded.Connection for reading `collection` from `path`, and its name there.
 
     `path` is a node's data directory, or the directory of one replica, such as a quarantined one.
-    Unless it is a running node or an intact standalone one, this works on a temporary copy in
-    `scratch_parent`, and leaves `path` unchanged. Raises TransferError or EmbeddedError.
+    Unless it is a running node or an intact standalone one in the current format, this works on a
+    temporary copy in `scratch_parent`. Raises TransferError or EmbeddedError.
     """
     with contextlib.ExitStack() as cleanup:
         server = _connect_in_place(path, collection, api_key)
@@ -54,6 +54,9 @@ def _connect_in_place(path, collection, api_key):
         return embedded.connect(path, api_key=api_key)
     if not any(path.glob("identity*")):
         return None  # A server would take it for a new node.
+    with contextlib.suppress(OSError):
+        if (path / "FORMAT").read_bytes() == _FORMAT_OF_1_0:
+            return None  # A server would upgrade it, which cannot be undone.
     with contextlib.suppress(embedded.EmbeddedError), contextlib.ExitStack() as cleanup:
         server = cleanup.enter_context(embedded.connect(path, api_key=api_key))
         if _is_intact(server, collection):
@@ -87,7 +90,7 @@ def _copy(path, copy):
         raise TransferError(f"{path} is neither a data directory with shards nor one of a replica")
     (copy / "raft").mkdir(exist_ok=True)
     if not (copy / "FORMAT").exists():
-        (copy / "FORMAT").write_text(_FORMAT)
+        (copy / "FORMAT").write_bytes(_FORMAT_OF_1_0)
 
 
 def _copy_tree(source, target):
