@@ -5,6 +5,7 @@
 #include <ctime>
 #include <fstream>
 
+#include "base/clock.h"
 #include "base/runtime.h"
 
 namespace vectron {
@@ -16,7 +17,9 @@ Duration ReadSystemClock(clockid_t id) {
   return std::chrono::seconds(time.tv_sec) + Duration(time.tv_nsec);
 }
 
-Duration TimeSuspended() {
+}  // namespace
+
+int64_t SuspendedSeconds() {
   // A delay between the two readings lowers their difference, so the largest one is the best.
   static std::atomic<Duration::rep> largest{0};
   const Duration since_boot = ReadSystemClock(CLOCK_BOOTTIME);
@@ -25,13 +28,7 @@ Duration TimeSuspended() {
   while (known < suspended) {
     if (largest.compare_exchange_weak(known, suspended)) known = suspended;
   }
-  return Duration(known);
-}
-
-}  // namespace
-
-int64_t UptimeMs(const Clock& clock) {
-  return (clock.Now().time_since_epoch() + TimeSuspended()) / std::chrono::milliseconds(1);
+  return Duration(known) / std::chrono::seconds(1);
 }
 
 std::string BootId() {

@@ -3,16 +3,15 @@
 #include <cstdint>
 #include <string>
 
-#include "base/clock.h"
-
 namespace vectron {
 
-// Returns the monotonic time of `clock`, plus the time for which the machine has been suspended.
-// For the system's clock, the values of two processes are comparable if their BootId is the same.
-int64_t UptimeMs(const Clock& clock);
+// Returns for how many whole seconds the machine has been suspended since it booted. The monotonic
+// clock stands still meanwhile. The figure comes from the hardware clock, so it may be far off.
+int64_t SuspendedSeconds();
 
 // Returns a string that changes whenever the machine boots. If the system has no such id, it
-// changes with every process.
+// changes with every process. The monotonic times of two processes are comparable if it is the
+// same.
 std::string BootId();
 
 }  // namespace vectron

@@ -111,6 +111,9 @@ void Timekeeper::AdoptIfNewer(const cluster::TimeRecord& record, TimePoint now) 
   if (!IsWellFormed(record)) return;
   // An estimate rests on one clock, so the other nodes' clocks are better evidence.
   if (record.revision() == 0 && !is_alone_) return;
+  // The only node has been suspended, and this object with it.
+  if (is_alone_ && record_.has_value() && record.is_interrupted())
+    record_->set_is_interrupted(true);
   // Of two equal revisions, the later one has missed less time in reboots.
   const bool is_newer = !record_.has_value() || record.revision() > record_->revision() ||
                         (record.revision() == record_->revision() &&

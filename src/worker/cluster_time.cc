@@ -4,8 +4,6 @@
 #include <chrono>
 #include <utility>
 
-#include "base/uptime.h"
-
 namespace vectron::worker {
 namespace {
 
@@ -16,14 +14,30 @@ cluster::TimeRecord Shifted(cluster::TimeRecord record, int64_t ms) {
 
 }  // namespace
 
-ClusterTime::ClusterTime(const Clock* clock, cluster::TimeRecord saved)
-    : clock_(*clock), record_(Shifted(std::move(saved), -UptimeMs(*clock))) {}
+ClusterTime::ClusterTime(const Clock* clock, cluster::TimeRecord saved,
+                         std::function<int64_t()> suspended_s)
+    : clock_(*clock),
+      suspended_s_(std::move(suspended_s)),
+      record_(Shifted(std::move(saved), -UptimeMs())) {}
+
+int64_t ClusterTime::UptimeMs() const {
+  return clock_.Now().time_since_epoch() / std::chrono::milliseconds(1);
+}
+
+bool ClusterTime::CheckForSuspend() const {
+  const int64_t suspended_s = suspended_s_();
+  if (std::exchange(known_suspended_s_, suspended_s) == suspended_s) return false;
+  bounds_.reset();
+  record_.set_is_interrupted(true);
+  return true;
+}
 
 void ClusterTime::Update(const cluster::HeartbeatResponse& response, TimePoint sent_at) {
   if (!response.time.has_value()) return;
-  const int64_t uptime_ms = UptimeMs(clock_);
+  const int64_t uptime_ms = UptimeMs();
   const int64_t round_trip_ms = (clock_.Now() - sent_at) / std::chrono::milliseconds(1);
   MutexLock lock(mutex_);
+  if (CheckForSuspend()) return;  // The response may be from before.
   bounds_ = {response.time->earliest_ms - uptime_ms,
              response.time->latest_ms + round_trip_ms - uptime_ms};
   if (response.time_record.has_value()) record_ = Shifted(*response.time_record, -uptime_ms);
@@ -31,14 +45,16 @@ void ClusterTime::Update(const cluster::HeartbeatResponse& response, TimePoint s
 
 cluster::TimeRecord ClusterTime::Record() const {
   MutexLock lock(mutex_);
-  return Shifted(record_, UptimeMs(clock_));
+  CheckForSuspend();
+  return Shifted(record_, UptimeMs());
 }
 
 std::optional<int64_t> ClusterTime::CutoffSeconds(const model::Expiry& rule) const {
   MutexLock lock(mutex_);
+  CheckForSuspend();
   if (!bounds_.has_value()) return std::nullopt;
   int64_t cutoff_ms =
-      UptimeMs(clock_) + bounds_->earliest_ms - 1000 * static_cast<int64_t>(rule.ttl_seconds());
+      UptimeMs() + bounds_->earliest_ms - 1000 * static_cast<int64_t>(rule.ttl_seconds());
   if (rule.field().empty()) {
     // Writes have the trusted time, so find what that was one time to live ago.
     for (auto step = record_.steps().rbegin(); step != record_.steps().rend(); ++step) {
@@ -50,9 +66,10 @@ std::optional<int64_t> ClusterTime::CutoffSeconds(const model::Expiry& rule) con
 
 uint32_t ClusterTime::LatestSeconds() const {
   MutexLock lock(mutex_);
+  CheckForSuspend();
   // An estimate rests on this node's clock alone.
   if (!bounds_.has_value() && record_.revision() == 0) return UINT32_MAX;
-  int64_t latest_ms = UptimeMs(clock_);
+  int64_t latest_ms = UptimeMs();
   if (bounds_.has_value()) {
     latest_ms += bounds_->latest_ms;
   } else {

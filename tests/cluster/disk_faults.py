@@ -18,6 +18,7 @@ FILE_KINDS = {
     "generation_copy": "generation.copy",
     "map": "map",
     "time": "time",
+    "time_copy": "time.copy",
     "ports": "ports.json",
     "log": "raft/*.log",
     "watermark": "raft/SYNCED",

@@ -8,7 +8,6 @@
 #include <tuple>
 #include <utility>
 
-#include "base/atomic_file.h"
 #include "base/logging.h"
 #include "base/uptime.h"
 
@@ -20,13 +19,15 @@ constexpr uint32_t kTimeFormat = 1;
 constexpr std::chrono::milliseconds kTimeSavePeriod = std::chrono::minutes(1);
 
 // Returns whether the file exists.
-StatusOr<bool> ReadTimeFile(const std::string& path, internal::SavedTime* saved) {
-  VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> file, ReadWholeFile(path));
-  if (!file.has_value()) return false;
-  VECTRON_ASSIGN_OR_RETURN(const std::string_view payload,
-                           VerifyChecksumAndUnwrap(kTimeMagic, kTimeFormat, *file, path));
-  if (saved->ParseFromArray(payload.data(), static_cast<int>(payload.size()))) return true;
-  return Corruption(path + " is malformed");
+StatusOr<bool> ReadTimeFile(const MirroredFile& file, internal::SavedTime* saved) {
+  VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> payload, file.Read());
+  if (!payload.has_value()) return false;
+  if (saved->ParseFromString(*payload)) return true;
+  return Corruption(file.path() + " is malformed");
+}
+
+int64_t UptimeMs(const Clock& clock) {
+  return clock.Now().time_since_epoch() / std::chrono::milliseconds(1);
 }
 
 cluster::TimeRecord EstimateLastRun(const std::string& dir, const Clock& clock) {
@@ -48,8 +49,8 @@ auto DecisionsIn(const cluster::TimeRecord& record) {
 }  // namespace
 
 TimeFile::TimeFile(const std::string& dir, const Clock* clock, std::string boot_id)
-    : path_(dir + "/time"), clock_(*clock), boot_id_(std::move(boot_id)) {
-  const StatusOr<bool> exists = ReadTimeFile(path_, &saved_);
+    : file_(dir, "time", kTimeMagic, kTimeFormat), clock_(*clock), boot_id_(std::move(boot_id)) {
+  const StatusOr<bool> exists = ReadTimeFile(file_, &saved_);
   if (!exists.ok()) VECTRON_LOG_WARN("replacing the saved time: {}", exists.status().ToString());
   if (exists.ok() && *exists) {
     saved_revision_ = saved_.record().revision();
@@ -58,15 +59,23 @@ TimeFile::TimeFile(const std::string& dir, const Clock* clock, std::string boot_
   // Save the estimate at once, because the next start could find a generation that was written by a
   // wrong clock.
   saved_.Clear();
-  *saved_.mutable_record() = EstimateLastRun(dir, clock_);
-  Save(saved_.record());
+  cluster::TimeRecord& record = *saved_.mutable_record() = EstimateLastRun(dir, clock_);
+  if (!exists.ok()) {
+    // The steps are lost, so the earlier writes count as made now.
+    cluster::TimeRecord::Step& step = *record.add_steps();
+    step.set_to_ms(record.trusted_ms());
+    step.set_size_ms(record.trusted_ms());
+  }
+  Save(record);
 }
+
+std::string TimeFile::RunId() const { return boot_id_ + "+" + std::to_string(SuspendedSeconds()); }
 
 cluster::TimeRecord TimeFile::Saved() const {
   cluster::TimeRecord record = saved_.record();
   const std::chrono::milliseconds elapsed(UptimeMs(clock_) - saved_.uptime_ms());
   // A long gap needs an operator, even if the uptime confirms it.
-  if (saved_.boot_id() == boot_id_ && elapsed.count() >= 0 && elapsed <= cluster::kDowntimeMax) {
+  if (saved_.boot_id() == RunId() && elapsed.count() >= 0 && elapsed <= cluster::kDowntimeMax) {
     record.set_trusted_ms(record.trusted_ms() + elapsed.count());
   } else {
     record.set_is_interrupted(true);
@@ -82,10 +91,9 @@ void TimeFile::RunMaintenance(const cluster::TimeRecord& record) {
 void TimeFile::Save(const cluster::TimeRecord& record) {
   internal::SavedTime saved;
   *saved.mutable_record() = record;
-  saved.set_boot_id(boot_id_);
+  saved.set_boot_id(RunId());
   saved.set_uptime_ms(UptimeMs(clock_));
-  const Status status = WriteFileAtomically(
-      path_, WrapWithChecksum(kTimeMagic, kTimeFormat, saved.SerializeAsString()));
+  const Status status = file_.Write(saved.SerializeAsString());
   if (!std::exchange(has_failed_, !status.ok()) && has_failed_)
     VECTRON_LOG_WARN("failed to save the time: {}", status.ToString());
   if (has_failed_) return;

@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "cluster/placement_api.h"
+#include "server/membership/mirrored_file.h"
 
 namespace vectron::server {
 
@@ -14,8 +15,9 @@ namespace vectron::server {
 // `saved_revision`.
 class TimeFile {
  public:
-  // If the file is missing or damaged, estimates the time of the node's last run from when it wrote
-  // its generation. So construct this before the GenerationFile. `boot_id` is from BootId.
+  // If the file and its copy are missing or damaged, estimates the time of the node's last run from
+  // when it wrote its generation. So construct this before the GenerationFile. `boot_id` is from
+  // BootId.
   TimeFile(const std::string& dir, const Clock* clock, std::string boot_id);
 
   // Returns the saved record, advanced by the time that has certainly passed since.
@@ -28,7 +30,10 @@ class TimeFile {
   void Save(const cluster::TimeRecord& record);
 
  private:
-  const std::string path_;
+  // Changes with every boot and every suspend.
+  std::string RunId() const;
+
+  const MirroredFile file_;
   const Clock& clock_;
   const std::string boot_id_;
   internal::SavedTime saved_;

@@ -50,7 +50,7 @@ class ClockedNode final : public Clock {
   void Kill() { time.reset(); }
   void StartProcess() {
     file.emplace(dir.path(), this, std::to_string(boot_count_));
-    time.emplace(this, file->Saved());
+    time.emplace(this, file->Saved(), [this] { return suspended_s; });
   }
   void Boot() {
     ++boot_count_;
@@ -58,7 +58,14 @@ class ClockedNode final : public Clock {
     StartProcess();
   }
 
+  // The monotonic clock stands still for `duration`, which the caller adds to the true time.
+  void Suspend(Duration duration) {
+    booted_at_ += duration;
+    suspended_s += (duration + error) / seconds(1);
+  }
+
   Duration error;
+  int64_t suspended_s = 0;
   const vectron::testing::TempDir dir;
   std::optional<TimeFile> file;
   std::optional<worker::ClusterTime> time;  // Unset while the node is down.
@@ -89,7 +96,7 @@ class ExpiryTimeTest : public ::testing::Test {
       request.time_record = sender.time->Record();
       request.saved_time_revision = sender.file->saved_revision();
       cluster::HeartbeatResponse response;
-      keeper_.OnHeartbeat(request, nodes_.size() == 1, TimePoint(now_), &response);
+      keeper_.OnHeartbeat(request, nodes_.size() == 1, TimePoint(now_ - suspended_), &response);
       sender.time->Update(response, sender.Now());
       sender.file->RunMaintenance(sender.time->Record());
     }
@@ -104,6 +111,13 @@ class ExpiryTimeTest : public ::testing::Test {
   }
   void Reboot(Duration downtime, Duration error = {}) {
     Restart(&ClockedNode::Boot, downtime, error);
+  }
+  // Suspends the only node, whose clock then has `error`.
+  void Suspend(Duration duration, Duration error) {
+    node().error = error;
+    node().Suspend(duration);
+    now_ += duration;
+    suspended_ += duration;
   }
   void SetClock(Duration error) {
     node().error = error;
@@ -130,9 +144,12 @@ class ExpiryTimeTest : public ::testing::Test {
     rule.set_field("until");
     return node(i).time->CutoffSeconds(rule) >= (now_ + offset) / seconds(1);
   }
-  std::vector<std::string> Problems() const { return keeper_.Describe(TimePoint(now_)); }
+  std::vector<std::string> Problems() const {
+    return keeper_.Describe(TimePoint(now_ - suspended_));
+  }
 
   Duration now_ = seconds(1'800'000'000);
+  Duration suspended_{};
   std::deque<ClockedNode> nodes_;
   placement::Timekeeper keeper_;
 };
@@ -159,6 +176,21 @@ TEST_F(ExpiryTimeTest, HolidayCountsAfterProbation) {
   EXPECT_FALSE(HasExpired(after, minutes(62)));
   EXPECT_TRUE(IsDue(-seconds(3)));
   EXPECT_THAT(Problems(), IsEmpty());
+}
+
+TEST_F(ExpiryTimeTest, SuspendIsTrustedNoMoreThanAReboot) {
+  Start();
+  const uint32_t point = Write();
+  Suspend(days(2), {});
+  Pass({});
+  EXPECT_FALSE(HasExpired(point, days(1)));
+  Pass(minutes(61));
+  EXPECT_TRUE(HasExpired(point, days(2)));
+  Suspend(hours(8), kTenYears);
+  EXPECT_FALSE(HasExpired(point, days(3)));
+  Pass(hours(2));
+  EXPECT_FALSE(HasExpired(point, days(3)));
+  EXPECT_THAT(Problems(), ElementsAre(HasSubstr("3650 days ahead")));
 }
 
 TEST_F(ExpiryTimeTest, MachineThatRunsBrieflyEachDayKeepsUp) {
@@ -253,17 +285,34 @@ TEST_F(ExpiryTimeTest, NoSequenceOfJumpsShortensTimeToLive) {
   }
 }
 
-TEST_F(ExpiryTimeTest, SavedTimeIsEstimatedIfTheFileIsMissingOrDamaged) {
+TEST_F(ExpiryTimeTest, SavedTimeIsEstimatedIfTheFileIsMissing) {
   now_ = seconds(std::time(nullptr));
   Start();
   const uint32_t point = Write();
   ASSERT_TRUE(WriteFileAtomically(node().dir.path() + "/generation", "").ok());
-  std::filesystem::remove(node().dir.path() + "/time");
+  for (const char* name : {"/time", "/time.copy"})
+    std::filesystem::remove(node().dir.path() + name);
   Reboot(minutes(1), kTenYears);
   EXPECT_FALSE(HasExpired(point, days(1)));
-  ASSERT_TRUE(WriteFileAtomically(node().dir.path() + "/time", "damaged").ok());
-  Reboot(minutes(1), kTenYears);
-  EXPECT_FALSE(HasExpired(point, days(1)));
+}
+
+TEST_F(ExpiryTimeTest, DamagedFilesDoNotForgetThatTheClockWasCorrected) {
+  now_ = seconds(std::time(nullptr));
+  Start({-kTenYears});
+  const uint32_t point = Write();
+  Reboot(minutes(1));
+  ASSERT_TRUE(Resume(/*time_has_passed=*/false).ok());
+  ASSERT_TRUE(WriteFileAtomically(node().dir.path() + "/generation", "").ok());
+  for (const std::vector<std::string>& names :
+       {std::vector<std::string>{"/time"}, {"/time", "/time.copy"}}) {
+    for (const std::string& name : names)
+      ASSERT_TRUE(WriteFileAtomically(node().dir.path() + name, "damaged").ok());
+    Reboot(minutes(1));
+    Pass(hours(2));
+    EXPECT_FALSE(HasExpired(point, days(1)));
+  }
+  Pass(days(1));
+  EXPECT_TRUE(HasExpired(point, days(1)));
 }
 
 TEST_F(ExpiryTimeTest, OneWrongClockAmongOthersDeletesNothingEarly) {
