@@ -371,7 +371,7 @@ void Driver::RunScheduler() {
   transfers_.clear();
   for (const auto& [node, transfer] : plan.transfers) transfers_[node].push_back(transfer);
   lags_.Update(view, Now());
-  divergence_ = FindDivergence(view);
+  divergence_ = plan.divergence;
   metrics_.UpdateShards(view, plan, lags_.MaxLag(Now()), divergence_);
   metrics_.UpdateExpiry(*catalog, timekeeper_.IsPaused(Now()));
   if (plan.placement_leader.has_value()) {

@@ -70,6 +70,9 @@ class Planner {
     for (const Group& group : view_.groups()) {
       if (group.is_changing()) AdvanceChange(group);
     }
+    // Any change would copy the leader, which may be the wrong one.
+    plan_.divergence = FindDivergence(view_);
+    for (const ShardId shard : plan_.divergence.undecided) changing_groups_.insert(GroupOf(shard));
     ForEachIdleGroup(options_.repairs_max, &Planner::ReplaceLostReplicas);
     ForEachIdleGroup(options_.repairs_max, &Planner::Resize);
     ForEachIdleGroup(options_.repairs_max, &Planner::MoveOffDrainingNode);

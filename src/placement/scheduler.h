@@ -10,6 +10,7 @@
 #include "model/collection.h"
 #include "placement/catalog.h"
 #include "placement/cluster_view.h"
+#include "placement/divergence.h"
 
 namespace vectron::placement {
 
@@ -42,6 +43,7 @@ struct BlockedGroup {
 };
 
 struct Plan {
+  Divergence divergence;
   UpdateReplicas update;
   // Leadership transfers. Each is resent to the shard's current leader until it completes.
   std::vector<std::pair<NodeId, cluster::LeaderTransfer>> transfers;
@@ -66,6 +68,7 @@ struct Plan {
 // - A group's membership is changed only after its leader has completed the previous change. The
 //   exception is a replica that is lost while joining, which is replaced immediately.
 // - A live replica is removed only if it is being replaced or the group has too many.
+// - A shard whose copies differ without a majority is left to the operator.
 // - Rebalancing starts only when the imbalance is large enough that a move improves it.
 Plan MakePlan(const ClusterView& view, const SchedulerOptions& options,
               const std::vector<Pin>& pins = {});

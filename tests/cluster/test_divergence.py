@@ -63,5 +63,10 @@ def test_two_voters_that_differ_are_both_kept(make_cluster):
     verified = first.client(*command, check=False)
     assert verified.returncode == 4 and "no replica is being rebuilt" in verified.stdout
     assert first.metric("vectron_placement_shards_diverged") == 1
+    # Another replica would be a copy of the leader, which may be the wrong one.
+    cluster.add()
+    first.call("PATCH", PATH, {"params": {"replication_factor": 3}})
+    with pytest.raises(TimeoutError):
+        wait_until(lambda: len(cluster.shards()[-1]["replicas"]) > 2, timeout_s=3)
     assert not any(any(each.data_dir.glob("quarantine/*")) for each in cluster.nodes)
     assert first.call("POST", f"{PATH}/points/count", {})["count"] >= 10
