@@ -226,6 +226,8 @@ class Host {
   // Returns true if the log files may still hold entries of a destroyed group, or entries that a
   // snapshot replaced.
   virtual bool HasDiscardedEntries() const = 0;
+  // Creates a log in `dir` that has only the entries of a stopped group, for a salvage to read.
+  virtual Status CopyLog(GroupId group, const Member& self, const std::string& dir) const = 0;
 
   // Returns NOT_FOUND if the group is not running on this node.
   virtual StatusOr<GroupStatus> GetStatus(GroupId group) const = 0;

@@ -555,8 +555,12 @@ Status ShardLifecycle::RemoveDirectory(const ReplicaKey& key) const {
       return applied;
     }
     if (!applied.ok()) {
-      VECTRON_LOG_WARN("worker: the files of {} may lack its last writes: {}", NameOf(key),
+      VECTRON_LOG_WARN("worker: keeping the log of {} with its files: {}", NameOf(key),
                        applied.ToString());
+      const std::string dir = directories_.PathOf(key) + "/raft";
+      VECTRON_RETURN_IF_ERROR(storage::RemoveTree(dir));
+      VECTRON_RETURN_IF_ERROR(
+          environment_.host->CopyLog(GroupOf(key.shard), {key.replica, options_.node}, dir));
     }
     return quarantine.Keep(
         directories_.PathOf(key),

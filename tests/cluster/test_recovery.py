@@ -211,8 +211,9 @@ def test_lost_shard_is_replaced_and_its_points_can_come_back(
     assert read(first) == set(range(POINT_COUNT))
 
 
+@pytest.mark.parametrize("is_damaged", [False, True])
 def test_replica_that_returns_after_a_recovery_keeps_its_writes(
-    make_cluster, binary, tmp_path, monkeypatch
+    make_cluster, is_damaged, binary, tmp_path, monkeypatch
 ):
     cluster = make_cluster(1)
     (first,) = cluster.nodes
@@ -227,7 +228,9 @@ def test_replica_that_returns_after_a_recovery_keeps_its_writes(
     assert recover_shard(first.start())[1].returncode == 0
     assert read(first) == {0}
 
-    second.start()
+    if is_damaged:  # Its writes are only in its log.
+        damage_file(files_of_kind(second.data_dir, "store_manifest")[0], "flipped", None)
+    second.spawn()
     (kept,) = wait_until(lambda: list(second.data_dir.glob("quarantine/*-shard-*")), "quarantine")
     monkeypatch.setenv("VECTRON_BINARY", str(binary))
     assert export(tmp_path / "export", "--data-dir", kept) == set(range(POINT_COUNT))

@@ -82,6 +82,9 @@ def _is_intact(server, collection):
 def _copy(path, copy):
     if replica := _REPLICA_NAME.search(path.name):
         _copy_tree(path, copy / "shards" / replica[0])
+        # A damaged replica is quarantined with the entries that it could not apply.
+        with contextlib.suppress(FileNotFoundError):
+            (copy / "shards" / replica[0] / "raft").rename(copy / "raft")
     elif (path / "shards").is_dir():
         for pattern in (*_NODE_FILES, "quarantine/*-raft"):
             for source in path.glob(pattern):

@@ -46,6 +46,7 @@ class FakeHost : public Host {
   Status RequestLogTruncation(GroupId, LogIndex) override { return OkStatus(); }
   Status PurgeLog(const std::atomic<bool>&) override { return OkStatus(); }
   bool HasDiscardedEntries() const override { return false; }
+  Status CopyLog(GroupId, const Member&, const std::string&) const override { return OkStatus(); }
   StatusOr<GroupStatus> GetStatus(GroupId group) const override;
   Status LogStatus() const override { return OkStatus(); }
   std::vector<UnreachablePeer> UnreachablePeers() const override { return {}; }
