@@ -413,6 +413,12 @@ void Session::Write(std::string collection, WriteOp op, RequestOptions options,
   if (principal_.HighestAccess() < Access::kWrite) {
     return Deny(Operation::kWrite, Access::kWrite, collection, std::move(done));
   }
+  // Otherwise a tenant could undo the deletion of its key.
+  const auto* const marker = std::get_if<ChangeIdSet>(&op);
+  if (options.origin == RequestOptions::Origin::kKeyChange && tenant().has_value() &&
+      marker != nullptr && KeyStateOfMarker(marker->name) != KeyState::kDeleted) {
+    return Deny(Operation::kWrite, Access::kManage, collection, std::move(done));
+  }
   if (std::holds_alternative<DeleteTenant>(op) ||
       options.origin == RequestOptions::Origin::kKeyChange) {
     MarkTenantAdministration();

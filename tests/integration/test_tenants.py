@@ -337,6 +337,7 @@ def test_created_keys_last_until_they_are_deleted(manager):
     assert collection.send("DELETE", "/id-sets/%01key3", tenant="gone")[0] == 400
     manager.server.client("admin", "verify", "--api-key", API_KEY)
 
+    assert collection.send("PUT", "/shards", {"shard_key": "gone"}, tenant="gone")[0] == 403
     collection.manage("PUT", "/shards", {"shard_key": "gone"})
     collection.manage("PUT", "/points", late)
     assert [each["id"] for each in collection.stored("gone")] == [1]
