@@ -8,6 +8,7 @@
 #include "base/testing/eventually.h"
 #include "base/testing/manual_runtime.h"
 #include "shard/apply/command.h"
+#include "shard/read/shard_reader.h"
 #include "shard/recovery/compaction.h"
 #include "shard/shard_state.h"
 #include "shard/testing/shard_fixture.h"

@@ -53,7 +53,7 @@ class ChangeFeedTest : public ShardFixture {
     batch.set_source(source.applied().descriptor->range.first);
     batch.set_source_count(source_count);
     EncodeRange(range, batch.mutable_range());
-    *batch.mutable_from() = FeedProgressOf(target.resharding(), batch.source())->cursor();
+    *batch.mutable_from() = FeedProgressOf(target.applied().resharding, batch.source())->cursor();
     if (batch.from().phase() == FeedCursor::ENDED) return "";
     EXPECT_TRUE(ReadFeedBatch(source, range, &batch).ok());
     return batch.has_to() ? EncodeFeedCommand(batch, *target.applied().descriptor) : "";
@@ -222,7 +222,7 @@ TEST_F(ChangeFeedTest, FeedOfAnAbortedReshardingCannotContinue) {
   FeedAll(*shard_, *targets[0]);
   HandOver(*shard_, /*is_sealed=*/false, /*target=*/200);
   FeedBatch batch;
-  *batch.mutable_from() = FeedProgressOf(targets[0]->resharding(), 0)->cursor();
+  *batch.mutable_from() = FeedProgressOf(targets[0]->applied().resharding, 0)->cursor();
   EXPECT_EQ(ReasonOf(ReadFeedBatch(*shard_, halves_[0], &batch)), Reason::kStaleEpoch);
 }
 

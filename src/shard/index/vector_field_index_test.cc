@@ -48,7 +48,7 @@ TEST_P(VectorFieldIndexTest, CheckpointRoundTrips) {
               index::Fingerprint(MakeVector(static_cast<float>(label))));
   });
   EXPECT_EQ(labels, (std::set<uint64_t>{0, 1, 2, 3, 4}));
-  const auto hits = SearchIn(*(*loaded), MakeVector(1), {.k = 1});
+  const auto hits = (*loaded)->Search(MakeVector(1), {.k = 1});
   ASSERT_TRUE(hits.ok()) << hits.status();
   EXPECT_EQ(hits->front().label, 4u);
 }

@@ -9,8 +9,6 @@
 
 namespace vectron::shard {
 
-namespace {
-
 Status VerifyContents(const ShardState& state, const std::function<Status()>& check_cancelled) {
   const ReadViewPtr view = state.view();
   const auto check = view->store->CheckHash(view->snapshot.get(), check_cancelled);
@@ -30,8 +28,6 @@ Status VerifyContents(const ShardState& state, const std::function<Status()>& ch
       fmt::format("shard {}: the recorded sizes of {} tenants do not match their data",
                   state.shard_id().value(), wrong_count));
 }
-
-}  // namespace
 
 StatusOr<StateHash> VerifyShard(const Shard& shard, LogIndex marker_index,
                                 const std::function<Status()>& check_cancelled) {
