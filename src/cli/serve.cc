@@ -302,7 +302,9 @@ Status Serve(const server::ServeConfig& config) {
   std::unique_ptr<server::DataDir> dir;
   if (!server::IsStatelessGateway(config) || config.data_dir != server::ServeConfig().data_dir) {
     VECTRON_ASSIGN_OR_RETURN(
-        dir, server::DataDir::Open(config.data_dir, config.cluster_version_max > 1));
+        dir, server::DataDir::Open(config.data_dir, config.cluster_version_max > 1
+                                                        ? server::DataDir::Upgrade::kAllowed
+                                                        : server::DataDir::Upgrade::kRefused));
   }
   for (;;) {
     const StatusOr<bool> must_restart = RunNode(config, dir.get(), &signals);

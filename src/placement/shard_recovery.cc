@@ -201,7 +201,8 @@ StatusOr<AdminPlan> ReplaceWithNewShard(const Group& shard, bool accepts_data_lo
   if (!accepts_data_loss) {
     std::string outcome =
         "has no surviving replica, and would be replaced by an empty shard, so that the rest of "
-        "the collection can be used. This loses all its points, and its part of each id set";
+        "the collection can be used. This loses all its points. Requests that name an id set "
+        "then fail until you replace that set";
     if (!lost.empty()) {
       outcome += fmt::format(
           ". Its nodes ({}) would be permanently removed, with their copies of other shards; their "

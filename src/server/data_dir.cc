@@ -173,7 +173,7 @@ Status CheckOrWriteFormat(const std::string& dir) {
 
 }  // namespace
 
-StatusOr<std::unique_ptr<DataDir>> DataDir::Open(const std::string& path, bool may_convert) {
+StatusOr<std::unique_ptr<DataDir>> DataDir::Open(const std::string& path, Upgrade upgrade) {
   VECTRON_RETURN_IF_ERROR(MakeDirectories(path));
   std::error_code error;
   const std::string absolute = fs::canonical(path, error);
@@ -182,7 +182,7 @@ StatusOr<std::unique_ptr<DataDir>> DataDir::Open(const std::string& path, bool m
   // untouched.
   const StatusOr<int> format = ReadFormat(absolute);
   if (ReasonOf(format.status()) == Reason::kIncompatibleFormat) return format.status();
-  if (!may_convert && format.value_or(0) == kFormatOfVersion1) {
+  if (upgrade == Upgrade::kRefused && format.value_or(0) == kFormatOfVersion1) {
     return MakeError(Reason::kIncompatibleFormat,
                      fmt::format("{}: version 1.0 wrote this data directory, and could not open it "
                                  "after this version has; to upgrade without a way back, take a "
@@ -193,7 +193,9 @@ StatusOr<std::unique_ptr<DataDir>> DataDir::Open(const std::string& path, bool m
   if (ReasonOf(contents) == Reason::kInvalidArgument) return contents;
   VECTRON_ASSIGN_OR_RETURN(const int lock_fd, TakeLock(absolute));
   std::unique_ptr<DataDir> dir(new DataDir(absolute, lock_fd));
-  VECTRON_RETURN_IF_ERROR(CheckOrWriteFormat(absolute));
+  if (upgrade != Upgrade::kNotNeeded || !format.ok())
+    VECTRON_RETURN_IF_ERROR(CheckOrWriteFormat(absolute));
+  VECTRON_RETURN_IF_ERROR(storage::RemoveTree(dir->salvage_path()));
   if (fs::exists(absolute + "/ERASE", error)) VECTRON_RETURN_IF_ERROR(dir->Erase());
   return dir;
 }

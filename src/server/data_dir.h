@@ -25,13 +25,20 @@ namespace vectron::server {
 // Not thread-safe.
 class DataDir {
  public:
+  // What to do with a directory of version 1.0, which cannot open it after an upgrade.
+  enum class Upgrade : uint8_t {
+    kAllowed,
+    kRefused,    // Fail instead.
+    kNotNeeded,  // The caller changes no shard.
+  };
+
   // Creates the directory if it is missing and locks it. Fails if another process holds the lock
   // (see IsDataDirInUse). Other errors: INCOMPATIBLE_FORMAT, CORRUPTION, or INVALID_ARGUMENT if the
   // directory holds something other than Vectron data. Restores a damaged FORMAT file.
   //
-  // Version 1.0 can no longer open a directory that this version has opened. If that is not
-  // acceptable, clear `may_convert`, and its directories are refused.
-  static StatusOr<std::unique_ptr<DataDir>> Open(const std::string& path, bool may_convert = true);
+  // Deletes what an interrupted salvage has left.
+  static StatusOr<std::unique_ptr<DataDir>> Open(const std::string& path,
+                                                 Upgrade upgrade = Upgrade::kAllowed);
   ~DataDir();
   DataDir(const DataDir&) = delete;
   DataDir& operator=(const DataDir&) = delete;
@@ -42,6 +49,7 @@ class DataDir {
   std::string shards_path() const { return path_ + "/shards"; }
   std::string backups_path() const { return path_ + "/backups"; }
   std::string quarantine_path() const;
+  std::string salvage_path() const { return path_ + "/salvage-scratch"; }
 
   // Whether raft/ has a log segment.
   StatusOr<bool> HasLog() const;

@@ -93,10 +93,9 @@ class Salvager {
       : options_(options),
         dir_(dir),
         quarantine_(dir.quarantine_path()),
-        scratch_(dir.path() + "/salvage-scratch") {}
+        scratch_(dir.salvage_path()) {}
 
   StatusOr<SalvageReport> Run() {
-    VECTRON_RETURN_IF_ERROR(storage::RemoveTree(scratch_));
     VECTRON_RETURN_IF_ERROR(OpenLogs());
     if (options_.abandon_peers) VECTRON_RETURN_IF_ERROR(CompleteCachedMap());
     VECTRON_RETURN_IF_ERROR(LoadOrRebuildIdentity());
@@ -105,6 +104,12 @@ class Salvager {
       for (const cluster::ShardInfo* shard : collection.AllShards()) {
         VECTRON_RETURN_IF_ERROR(SalvageShard(*map, collection, *shard));
       }
+    }
+    if (was_log_damaged_ && report_.lines.empty()) {
+      ReportRepair(
+          "the Raft log: is damaged, and is replaced by an empty one; every replica has peers, so "
+          "start the node, and follow `vectron admin status` on one of those; only if they are "
+          "all damaged or lost too, add --abandon-peers");
     }
     if (log_ != nullptr) {
       AcceptTornTail(*map);
@@ -126,6 +131,7 @@ class Salvager {
     auto log = has_log ? LogStore::Open({.dir = dir_.raft_path()}, file_system)
                        : Corruption(dir_.raft_path() + " has no log file");
     const bool is_damaged = ReasonOf(log.status()) == Reason::kCorruption;
+    was_log_damaged_ = is_damaged;
     if (is_damaged && options_.accept_data_loss) {
       VECTRON_RETURN_IF_ERROR(quarantine_.Keep(dir_.raft_path(), log.status()));
       log = LogStore::Open({.dir = dir_.raft_path()}, file_system);
@@ -371,6 +377,7 @@ class Salvager {
   Identity identity_;
   std::unique_ptr<LogStore> log_;  // Null in a dry run if the log is damaged.
   std::vector<std::unique_ptr<const LogStore>> damaged_logs_;  // Oldest first.
+  bool was_log_damaged_ = false;
   SalvageReport report_;
 };
 
@@ -383,7 +390,10 @@ StatusOr<SalvageReport> Salvage(const SalvageOptions& options) {
         "{} is not the data directory of a node: it has no identity file and no Raft log",
         options.data_dir));
   }
-  VECTRON_ASSIGN_OR_RETURN(const std::unique_ptr<DataDir> dir, DataDir::Open(options.data_dir));
+  VECTRON_ASSIGN_OR_RETURN(
+      const std::unique_ptr<DataDir> dir,
+      DataDir::Open(options.data_dir, options.accept_data_loss ? DataDir::Upgrade::kAllowed
+                                                               : DataDir::Upgrade::kNotNeeded));
   return Salvager(options, *dir).Run();
 }
 

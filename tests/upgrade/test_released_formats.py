@@ -74,6 +74,13 @@ def test_a_node_that_is_held_back_does_not_convert_its_directory(run, tmp_path):
     assert (tmp_path / "data/FORMAT").read_text() == before
 
 
+def test_the_preview_of_a_salvage_does_not_convert_the_directory(run, tmp_path):
+    shutil.unpack_archive(fixture.FIXTURES / "1.0.0.tar.xz", tmp_path)
+    before = (tmp_path / "data/FORMAT").read_text()
+    assert "Nothing needs" in run("admin", "salvage", "--data-dir", tmp_path / "data").stdout
+    assert (tmp_path / "data/FORMAT").read_text() == before
+
+
 def test_an_export_does_not_convert_the_directory(binary, tmp_path, monkeypatch):
     shutil.unpack_archive(fixture.FIXTURES / "1.0.0.tar.xz", tmp_path)
     before = (tmp_path / "data/FORMAT").read_text()

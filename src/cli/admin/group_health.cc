@@ -38,6 +38,15 @@ Health HealthOf(const v1::GroupStatus& group) {
     }
     count += replica.state() == v1::MEMBER_STATE_LEAVING ? 0 : 1;
   }
+  const auto live_count = std::count_if(group.replicas().begin(), group.replicas().end(),
+                                        [](const auto& replica) { return replica.live(); });
+  if (!group.has_leader_node_id() && 2 * live_count > group.replicas_size() &&
+      live_count < group.replicas_size()) {
+    AddProblem(Condition::kNoLeader,
+               "a node that logged `torn write` waits for the missing one; if that is lost, stop "
+               "the waiting node and run `vectron admin salvage` there",
+               &health);
+  }
   for (const v1::GroupStatus::Replica& replica : group.read_replicas()) {
     const uint64_t node = replica.node_id();
     if (!replica.live()) {
