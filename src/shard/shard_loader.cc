@@ -216,7 +216,7 @@ Status ShardLoader::LoadIndexes(const Current& loaded) {
   return index_load_status_ = status;
 }
 
-Status ShardLoader::ReserveAndLoad(const Current& loaded) const {
+Status ShardLoader::ReserveAndLoad(const Current& loaded) {
   ShardState& state = *loaded.state;
   uint64_t bytes = std::max(loaded.summary->stats.index_bytes, IndexBytesOf(state));
   if (bytes < options_.large_index_bytes) return LoadDenseIndexes(state);
@@ -236,6 +236,10 @@ Status ShardLoader::ReserveAndLoad(const Current& loaded) const {
   // An earlier attempt may have loaded a part.
   const uint64_t missing_bytes = bytes - std::min(bytes, state.indexes.memory_bytes());
   if (memory != nullptr) VECTRON_RETURN_IF_ERROR(memory->Reserve(missing_bytes));
+  {
+    MutexLock lock(mutex_);
+    index_load_status_ = OkStatus();
+  }
   const Status status = LoadDenseIndexes(state);
   if (memory != nullptr) memory->Unreserve(missing_bytes);
   VECTRON_RETURN_IF_ERROR(status);

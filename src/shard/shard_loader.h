@@ -79,7 +79,7 @@ class ShardLoader {
  private:
   StatusOr<std::shared_ptr<ShardState>> Reopen(const std::string& path,
                                                const ShardSummary& summary) const;
-  Status ReserveAndLoad(const Current& loaded) const;
+  Status ReserveAndLoad(const Current& loaded);
   void MakeRoom(uint64_t bytes) const;
   static bool HasWork(const Current& loaded);
   // Returns nullopt before the first call of Declare.

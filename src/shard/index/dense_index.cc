@@ -83,8 +83,8 @@ Status DenseIndex::LoadCheckpoint(const Store& store, const LiveNumbers& live,
 }
 
 Status DenseIndex::RestoreVectors(const Store& store) {
-  const bool needs_vectors = vectors_->NeedsVectors();
-  if (needs_vectors && vectors_->Stats().live_count > 0) {
+  if (vectors_->NeedsVectors()) {
+    uint64_t restored_count = 0;
     std::vector<std::pair<uint64_t, Slot>> slots;
     vectors_->ForEachLive(
         [&](Slot slot, uint64_t) { slots.emplace_back(vectors_->FingerprintOf(slot), slot); });
@@ -92,19 +92,22 @@ Status DenseIndex::RestoreVectors(const Store& store) {
     const auto restore = [&](std::span<const float> vector) {
       const uint64_t fingerprint = index::Fingerprint(vector);
       auto it = std::lower_bound(slots.begin(), slots.end(), std::pair(fingerprint, Slot{0}));
-      for (; it != slots.end() && it->first == fingerprint && it->second != kNoSlot; ++it)
+      for (; it != slots.end() && it->first == fingerprint && it->second != kNoSlot; ++it) {
         vectors_->RestoreVector(std::exchange(it->second, kNoSlot), vector);
+        ++restored_count;
+      }
     };
-    VECTRON_RETURN_IF_ERROR(ScanStoredVectors(store, definition().field_number(), restore));
+    if (!slots.empty())
+      VECTRON_RETURN_IF_ERROR(ScanStoredVectors(store, definition().field_number(), restore));
+    // A node without its vector takes that of a neighbor (index::VectorRestorer). If most do, that
+    // is slow, and gives later insertions poor neighbors.
+    constexpr uint64_t kHarmlessLostCount = 1024;
+    const uint64_t lost_count = vectors_->Stats().deleted_count + slots.size() - restored_count;
+    if (lost_count > std::max(restored_count, kHarmlessLostCount))
+      return MakeError(Reason::kUnavailable, "most of its vectors have been replaced or deleted");
   }
   for (const Slot slot : vectors_->FinishLoad()) Delete(slot);
-  // The positions of deleted nodes are only approximate (index::VectorRestorer). A graph that
-  // consists mostly of them would give later insertions poor neighbors.
-  constexpr uint64_t kHarmlessDeletedCount = 1024;
-  const index::IndexStats stats = vectors_->Stats();
-  if (!needs_vectors || stats.deleted_count <= std::max(stats.live_count, kHarmlessDeletedCount))
-    return OkStatus();
-  return MakeError(Reason::kUnavailable, "most of its vectors have been replaced or deleted");
+  return OkStatus();
 }
 
 Status DenseIndex::Add(PointReader* reader) {
