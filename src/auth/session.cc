@@ -414,10 +414,10 @@ void Session::Write(std::string collection, WriteOp op, RequestOptions options,
     return Deny(Operation::kWrite, Access::kWrite, collection, std::move(done));
   }
   // Otherwise a tenant could undo the deletion of its key.
-  const auto* const marker = std::get_if<ChangeIdSet>(&op);
+  auto* const marker = std::get_if<ChangeIdSet>(&op);
   if (options.origin == RequestOptions::Origin::kKeyChange && tenant().has_value() &&
       marker != nullptr && KeyStateOfMarker(marker->name) != KeyState::kDeleted) {
-    return Deny(Operation::kWrite, Access::kManage, collection, std::move(done));
+    marker->kind = ChangeIdSet::Kind::kAdd;
   }
   if (std::holds_alternative<DeleteTenant>(op) ||
       options.origin == RequestOptions::Origin::kKeyChange) {

@@ -318,7 +318,8 @@ Status Validate(const CollectionConfig& config, const DeleteVectors& op, const L
 
 Status Validate(const CollectionConfig&, const ChangeIdSet& op, const Limits&) {
   const bool is_marker = KeyStateOfMarker(op.name) != KeyState::kImplicit;
-  if (is_marker && op.kind == ChangeIdSet::Kind::kReplace && op.ids.empty()) return OkStatus();
+  const bool sets = op.kind == ChangeIdSet::Kind::kReplace || op.kind == ChangeIdSet::Kind::kAdd;
+  if (is_marker && sets && op.ids.empty()) return OkStatus();
   VECTRON_RETURN_IF_ERROR(ValidateIdSetName(UnqualifiedName(op.name)));
   const std::string_view tenant = TenantOfName(op.name);
   if (std::any_of(op.ids.begin(), op.ids.end(),

@@ -688,8 +688,9 @@ Status WriteStage::StageIdSet(LogIndex index, ChangeIdSet* op, Result* result) {
   return OkStatus();
 }
 
-// A tenant has at most one marker, which does not count toward its size. Nothing rejects a write
-// that gets here, so the entry can change at once.
+// A tenant has at most one marker, which does not count toward its size. kAdd sets it like
+// kReplace, unless the key is deleted. Nothing else rejects a write that gets here, so the entry
+// can change at once.
 Status WriteStage::StageKeyMarker(LogIndex index, ChangeIdSet* op, Result* result) {
   const auto stage = [&](ChangeIdSet* change) {
     int64_t ignored_bytes = 0;
@@ -700,6 +701,14 @@ Status WriteStage::StageKeyMarker(LogIndex index, ChangeIdSet* op, Result* resul
   const std::string tenant(TenantOfName(op->name));
   const KeyState state = KeyStateOfMarker(op->name);
   KeyState& current = tenants_.at(tenant).key;
+  if (op->kind == ChangeIdSet::Kind::kAdd) {
+    if (current == KeyState::kDeleted) {
+      *result = MakeError(Reason::kPermissionDenied,
+                          "a tenant's credential cannot create a shard key that was deleted");
+      return OkStatus();
+    }
+    op->kind = ChangeIdSet::Kind::kReplace;
+  }
   if (op->kind == ChangeIdSet::Kind::kDelete) {
     if (current == state) current = KeyState::kImplicit;
   } else {
