@@ -253,6 +253,8 @@ def test_incremental_backup_reuses_files_and_survives_deleting_the_first(server)
     assert second["reused_bytes"] > len(before["points"]) * DIMENSION * 4
     assert stored_bytes() == first["total_bytes"] + second["total_bytes"] - second["reused_bytes"]
     assert "already exists" in run_backup(server, "create", "second").stderr
+    jobs = {job["id"]: job["state"] for job in backup(server, "jobs")}
+    assert jobs[first["id"]] == jobs[second["id"]] == "succeeded"
 
     assert run_backup(server, "restore", "first").returncode == 1
     assert contents(server, "shoes") == after

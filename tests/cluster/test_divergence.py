@@ -1,6 +1,7 @@
 """A replica whose data differs from the majority's is rebuilt, and none is without a majority."""
 
 import itertools
+import json
 import shutil
 
 import pytest
@@ -62,6 +63,9 @@ def test_two_voters_that_differ_are_both_kept(make_cluster):
     command = advice(first, r"no majority agrees.*`vectron (admin verify --shard \d+)`")
     verified = first.client(*command, check=False)
     assert verified.returncode == 4 and "no replica is being rebuilt" in verified.stdout
+    (shard,) = json.loads(first.client(*command, "--json", check=False).stdout)["shards"]
+    assert not shard["equal"] and shard["rebuilt_node_ids"] == []
+    assert len({replica["content_hash"] for replica in shard["replicas"]}) == 2
     assert first.metric("vectron_placement_shards_diverged") == 1
     # Another replica would be a copy of the leader, which may be the wrong one.
     cluster.add()
