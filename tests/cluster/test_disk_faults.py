@@ -216,8 +216,13 @@ def test_summary_of_an_unloaded_shard_is_redundant(make_scenario, damage):
     scenario = make_scenario(1)
     (node,) = scenario.cluster.nodes
     scenario.fill_store()
-    node.stop()
-    (path,) = node.data_dir.glob("shards/*/*/SUMMARY")
+
+    def stop_with_summary():  # A shard that is still indexing writes none.
+        node.stop()
+        paths = list(node.data_dir.glob("shards/*/*/SUMMARY"))
+        return paths or not node.start()
+
+    (path,) = wait_until(stop_with_summary, interval_s=1)
     damage_file(path, damage, scenario.disks[node])
     assert start_and_verify(node) is None
     assert scenario.read(node) == scenario.ids

@@ -156,6 +156,8 @@ def small_disk_server(small_disk, make_server):
 
 def test_an_unloaded_shard_is_read_on_a_full_disk(small_disk_server):
     server, model, ballast = small_disk_server
+    # A shard starts unloaded only if it had no indexing left to do.
+    wait_until(lambda: server.call("GET", "/collections/c")["indexed_vectors_count"] == 1000)
     server.restart()
     wait_until(lambda: server.metric("vectron_worker_shards_unloaded") == 2, "unloaded shards")
     ballast.fill_disk()

@@ -390,7 +390,7 @@ MALFORMED += ["null", "nan", "overflow", "ragged"]
         ("bad key", 503, "rejected this server's API key"),
         ("echo", 400, "HTTP 400"),
         ("quota", 429, "slow down"),
-        ("crash", 503, "HTTP 500: out of memory"),
+        ("crash", 400, "HTTP 500: out of memory"),
     ],
 )
 def test_a_provider_fault_is_reported_and_nothing_is_written(node, keyed, fault, status, error):

@@ -116,7 +116,7 @@ BUGS = {
         ),
     ],
     "read_sealed_shard": [
-        unless_bug("shard/shard.cc", "stored.resharding.handover().is_sealed()"),
+        unless_bug("shard/applied_state.h", "resharding.handover().is_sealed()"),
     ],
     "serve_after_first_source": [
         Edit("shard/apply/change_feed.cc", "batch.source_count()", "(BUG ? 1 : OLD)"),
