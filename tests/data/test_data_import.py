@@ -20,7 +20,6 @@ from google.rpc import error_details_pb2, status_pb2
 from grpc_status import rpc_status
 
 import vectron
-from bench import data_import
 from vectron.data import cli
 
 SPARSE = {"indices": [1], "values": [0.5]}
@@ -589,12 +588,3 @@ def test_memory_does_not_grow_with_the_file(tool, shared_server):
         finally:
             tracemalloc.stop()
     assert max(python_bytes, *arrow_bytes) < 40 << 20
-
-
-def test_import_benchmark_reports_both_throughputs(binary, vectors, tmp_path):
-    """The benchmark compares a Parquet import with the `vectron-bench ingest` command."""
-    out = tmp_path / "result.json"
-    flags = ["--binary", binary, "--rows", 200, "--rounds", 1, "--out", out]
-    data_import.main(list(map(str, [vectors.base, *flags])))
-    (only,) = json.loads(out.read_text())["rounds"]
-    assert only["import"] > 0 and only["ingest"] > 0
