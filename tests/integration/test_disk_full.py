@@ -5,6 +5,7 @@ automatically. This also holds across restarts and with no free space at all.
 """
 
 import functools
+import itertools
 import os
 import shutil
 import subprocess
@@ -160,8 +161,9 @@ def test_an_unloaded_shard_is_read_on_a_full_disk(small_disk_server):
     wait_until(lambda: server.call("GET", "/collections/c")["indexed_vectors_count"] == 1000)
     server.restart()
     wait_until(lambda: server.metric("vectron_worker_shards_unloaded") == 2, "unloaded shards")
-    ballast.fill_disk()
-    repeat_until_status(lambda: model.create("more"), 507)
+    ballast.leave_free(RESERVE // 2)
+    names = (f"more-{number}" for number in itertools.count())
+    repeat_until_status(lambda: model.create(next(names)), 507)
     ballast.fill_disk()
     model.check()
     assert model.write()[0] == 507
