@@ -1,6 +1,7 @@
 #include "index/postings/number_set.h"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "base/check.h"
@@ -36,9 +37,33 @@ Roaring MakeDenseBitmap(const std::vector<uint32_t>& values, uint32_t min, uint3
   return bitmap;
 }
 
+// Fills whole containers, which is several times as fast as Roaring's addMany.
+Roaring MakeAscendingBitmap(const std::vector<uint32_t>& values) {
+  Roaring bitmap;
+  for (auto begin = values.begin(); begin != values.end();) {
+    const auto end = std::upper_bound(begin, values.end(), *begin | 0xffff);
+    const auto count = static_cast<int32_t>(end - begin);
+    array_container_t* const array = array_container_create_given_capacity(count);
+    VECTRON_CHECK(array != nullptr);
+    std::transform(begin, end, array->array, [](uint32_t v) { return static_cast<uint16_t>(v); });
+    array->cardinality = count;
+    void* container = array;
+    if (count > DEFAULT_MAX_SIZE) {
+      container = bitset_container_from_array(array);
+      array_container_free(array);
+    }
+    ra_append(&bitmap.roaring.high_low_container, static_cast<uint16_t>(*begin >> 16), container,
+              count > DEFAULT_MAX_SIZE ? BITSET_CONTAINER_TYPE_CODE : ARRAY_CONTAINER_TYPE_CODE);
+    begin = end;
+  }
+  return bitmap;
+}
+
 }  // namespace
 
 Roaring MakeBitmap(std::vector<uint32_t> values) {
+  if (std::adjacent_find(values.begin(), values.end(), std::greater_equal<>()) == values.end())
+    return MakeAscendingBitmap(values);
   // With this many values for each container, setting their bits is faster than sorting them.
   constexpr size_t kDenseCountMin = 128;
   uint32_t min = UINT32_MAX;
@@ -47,10 +72,11 @@ Roaring MakeBitmap(std::vector<uint32_t> values) {
     min = std::min(min, value);
     max = std::max(max, value);
   }
-  if (!values.empty() && values.size() / kDenseCountMin > (max >> 16) - (min >> 16))
+  if (values.size() / kDenseCountMin > (max >> 16) - (min >> 16))
     return MakeDenseBitmap(values, min, max);
-  if (!std::is_sorted(values.begin(), values.end())) std::sort(values.begin(), values.end());
-  return {values.size(), values.data()};
+  std::sort(values.begin(), values.end());
+  values.erase(std::unique(values.begin(), values.end()), values.end());
+  return MakeAscendingBitmap(values);
 }
 
 NumberSet::NumberSet(uint32_t range, Roaring lows) {
