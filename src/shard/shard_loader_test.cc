@@ -59,6 +59,10 @@ class UnloadingTest : public ShardFixture {
     return SearchIn(*shard_, query, {}).status();
   }
   Residency residency() const { return shard_->usage().residency; }
+  // A search succeeds shortly before the load ends, while other reads may still be deferred.
+  bool SearchUntilLoaded() const {
+    return Eventually([&] { return Search().ok() && residency() == Residency::kLoaded; });
+  }
 
   testing::ManualRuntime manual_runtime_;
   Runtime* runtime_ = &SystemRuntime();
@@ -142,7 +146,7 @@ TEST_F(UnloadingTest, OutdatedSummaryIsNotTrusted) {
   EXPECT_EQ(shard_->AppliedIndex(), last());
   EXPECT_EQ(shard_->Stats().point_count, 305u);
   used_bytes_ = 0;
-  ASSERT_TRUE(Eventually([&] { return Search().ok(); }));
+  ASSERT_TRUE(SearchUntilLoaded());
   ExpectEqualToModel();
 }
 
@@ -201,7 +205,7 @@ TEST_F(UnloadingTest, LargeShardDefersSearchesAndVectorsUntilItFits) {
   EXPECT_EQ(Write(DeletePoints{{PointId(1)}}).value(), 1u);
   used_bytes_ = 0;
   EXPECT_TRUE(shard_->CheckWritable(write).ok());
-  ASSERT_TRUE(Eventually([&] { return Search().ok(); }));
+  ASSERT_TRUE(SearchUntilLoaded());
   ExpectEqualToModel();
 }
 
@@ -217,7 +221,7 @@ TEST_F(UnloadingTest, DeletesMakeAnUnloadedShardFit) {
   DeletePoints most;
   for (uint64_t id = 10; id < next_id_; ++id) most.ids.emplace_back(id);
   ASSERT_TRUE(Write(most).ok());
-  ASSERT_TRUE(Eventually([&] { return Search().ok(); }));
+  ASSERT_TRUE(SearchUntilLoaded());
   ExpectEqualToModel();
 }
 
@@ -277,7 +281,8 @@ TEST_F(UnloadingTest, OnlyALargeShardThatWasInUseIsLoadedAtTheNextStart) {
     options_.large_index_bytes = is_large ? 1 : UINT64_MAX;
     Open();
     Fill(10);
-    ASSERT_TRUE(Eventually([&] { return Search().ok() && shard_->usage().is_warm; }));
+    ASSERT_TRUE(SearchUntilLoaded());
+    ASSERT_TRUE(Eventually([&] { return shard_->usage().is_warm; }));
     IndexAllVectors();
     ASSERT_TRUE(shard_->Close().ok());
     Open();
