@@ -106,6 +106,10 @@ def traced(binary, tmp_path_factory):
     with vectron_process.Server(*files).start() as server:
         vectors = {"size": DIMENSION, "distance": "Cosine"}
         server.call("PUT", COLLECTION, {"vectors": vectors, "shard_number": 1})
+        # The shutdown saves this index as one segment. The segments of an index that is built on
+        # demand depend on the timing of its merges.
+        index = {"field_name": "area", "field_schema": "keyword"}
+        server.call("PUT", f"{COLLECTION}/index?wait=true", index)
         send(server, (upsert(range(i, i + 2_500)) for i in range(0, POINT_COUNT, 2_500)))
         wait_idle(server)
         # This write makes the shutdown save the finished graph.
@@ -118,7 +122,7 @@ def traced(binary, tmp_path_factory):
     with vectron_process.Server(*files, flags, launcher=callgrind.launcher) as server:
         server.start(timeout_s=600)
         wait_idle(server)
-        # Builds the payload index.
+        # Loads the payload index.
         server.call("POST", f"{COLLECTION}/points/count?timeout=600", {"filter": area_filter(0)})
         # A search starts to fill the cache of vectors.
         send(server, [search(make_points(range(1))[0]["vector"])])
