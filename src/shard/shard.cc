@@ -88,6 +88,10 @@ bool IsFillDurable(const ShardState& state) {
   return state.filled_at() == LogIndex() || state.DurableIndex() >= state.filled_at();
 }
 
+bool DiffersByMoreThan(uint64_t count, uint64_t before, uint64_t divisor) {
+  return std::max(count, before) - std::min(count, before) > before / divisor;
+}
+
 bool WantsMerge(const ReadView& view) {
   return std::any_of(view.indexes.begin(), view.indexes.end(), [](const ReadView::Entry& entry) {
     return entry.postings != nullptr &&
@@ -452,7 +456,10 @@ ShardStats Shard::Stats() const {
 }
 
 std::vector<uint64_t> Shard::HashQuantiles() const {
+  const uint64_t count = StoredPart(*loader_, &StoreState::hash).point_count;
   MutexLock lock(mutex_);
+  // Together with the size after a bulk write, older quantiles would make small tenants look large.
+  if (DiffersByMoreThan(count, point_count_of_quantiles_, /*divisor=*/4)) return {};
   return hash_quantiles_;
 }
 
@@ -546,8 +553,7 @@ void Shard::Tick() {
   const uint64_t count = view->state.hash.point_count;
   if (!loader_->is_multitenant()) return;
   MutexLock lock(mutex_);
-  const uint64_t before = point_count_of_quantiles_;
-  if (std::max(count, before) - std::min(count, before) > before / 16) quantiles_.Start();
+  if (DiffersByMoreThan(count, point_count_of_quantiles_, /*divisor=*/16)) quantiles_.Start();
 }
 
 bool Shard::CheckOnStore(ShardState& state, TimePoint now) {

@@ -7,7 +7,9 @@
 #include <algorithm>
 #include <cmath>
 #include <limits>
+#include <utility>
 
+#include "base/testing/eventually.h"
 #include "model/testing/json_filter.h"
 #include "shard/apply/command.h"
 #include "shard/store/store.h"
@@ -569,6 +571,20 @@ TEST_F(ShardTest, VerifyDetectsModifiedRecord) {
   // Verify reports the mismatch but does not take this replica out of service, because the other
   // replicas may have the same mismatch.
   EXPECT_TRUE(shard_->CorruptionStatus().ok());
+}
+
+TEST_F(ShardTest, ReportsNoHashQuantilesFromBeforeABulkWrite) {
+  shard_->Declare({.is_multitenant = true});
+  for (const auto& [tenant, count] : {std::pair("small", 1), std::pair("large", 100)}) {
+    UpsertPoints write;
+    for (uint64_t id = 0; std::cmp_less(id, count); ++id)
+      write.points.push_back({PointId(id).WithTenant(tenant), {DefaultVector(1)}, ""});
+    ASSERT_TRUE(Write(write).ok());
+    EXPECT_THAT(shard_->HashQuantiles(), ::testing::IsEmpty());
+    shard_->Tick();
+    ASSERT_TRUE(Eventually([&] { return !shard_->HashQuantiles().empty(); }));
+    EXPECT_TRUE(TenantRange(tenant).Contains(shard_->HashQuantiles()[32]));
+  }
 }
 
 TEST_F(ShardTest, StateHashIsOrderIndependent) {
