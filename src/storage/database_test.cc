@@ -92,6 +92,25 @@ TEST_F(DatabaseTest, SyncedBatchSurvivesPowerLoss) {
   EXPECT_EQ(Read(*db, kRecords, "a"), "<none>");
 }
 
+TEST_F(DatabaseTest, LargeBloomFilterStaysCached) {
+  constexpr uint64_t kKeyCount = 600'000;  // The filter takes more than a byte for each.
+  DatabaseOptions options = Options(Durability::kFlush);
+  options.families[kRecords].write_buffer_bytes = 64 << 20;
+  const std::shared_ptr<SharedResources> resources = Resources();
+  const auto db = Database::Open(options, resources).value();
+  WriteBatch batch(*db);
+  for (uint64_t i = 0; i < kKeyCount; ++i) batch.Put(kRecords, std::to_string(kKeyCount + i), "");
+  ASSERT_TRUE(db->Write(batch, Sync::kNo).ok());
+  ASSERT_TRUE(db->Flush().ok());
+  // Rewrites the table below level 0, whose filters are pinned anyway.
+  ASSERT_TRUE(Put(*db, kRecords, std::to_string(kKeyCount), "changed").ok());
+  ASSERT_TRUE(db->Flush().ok());
+  ASSERT_TRUE(db->CompactRange(kRecords, "", "").ok());
+  resources->DropCachedBlocks();
+  EXPECT_EQ(Read(*db, kRecords, std::to_string(kKeyCount)), "changed");
+  EXPECT_GT(resources->GetStats().block_cache_bytes, kKeyCount);
+}
+
 TEST_F(DatabaseTest, BatchSupportsValueAtAndSavePoints) {
   auto db = Open(Durability::kFlush);
   WriteBatch batch(*db);

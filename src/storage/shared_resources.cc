@@ -10,6 +10,9 @@
 #include <rocksdb/advanced_cache.h>  // defines rocksdb::Cache in newer versions
 #endif
 
+#include <algorithm>
+#include <bit>
+
 #include "storage/open_file_allocator.h"
 #include "storage/overlapped_reads.h"
 
@@ -40,6 +43,15 @@ class SmallLogBuffers : public rocksdb::FileSystemWrapper {
   }
 };
 
+// A block that is larger than its partition of the cache is read again for every lookup, and the
+// Bloom filter of a table with small entries takes several megabytes. By default, RocksDB makes
+// partitions as small as 512 KiB.
+std::shared_ptr<rocksdb::Cache> NewBlockCache(size_t bytes) {
+  constexpr size_t kPartitionBytesMin = 16 << 20;
+  const size_t partition_count = std::clamp<size_t>(bytes / kPartitionBytesMin, 1, 64);
+  return rocksdb::NewLRUCache(bytes, static_cast<int>(std::bit_width(partition_count)) - 1);
+}
+
 }  // namespace
 
 SharedResources::SharedResources(const Options& options)
@@ -47,7 +59,7 @@ SharedResources::SharedResources(const Options& options)
           (options.env != nullptr ? options.env : rocksdb::Env::Default())->GetFileSystem())))),
       env_(own_env_.get()),
       open_files_(std::make_unique<OpenFileAllocator>(options.open_files_max)),
-      block_cache_(rocksdb::NewLRUCache(options.block_cache_bytes)),
+      block_cache_(NewBlockCache(options.block_cache_bytes)),
       // Memtable memory does not count toward the block cache's capacity. The manager's allow_stall
       // option stays off, because one slow database could otherwise block writes to all the others.
       write_buffers_(std::make_shared<rocksdb::WriteBufferManager>(options.write_buffer_bytes)),
