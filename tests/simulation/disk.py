@@ -100,7 +100,13 @@ class Disk:
 
     def _sync_directory(self, path):
         entries = sorted(os.scandir(path), key=lambda entry: entry.name)
-        self._listings[os.stat(path).st_ino] = {entry.name: entry.inode() for entry in entries}
+        directory = os.stat(path).st_ino
+        previous = self._listings.get(directory, {})
+        self._listings[directory] = {entry.name: entry.inode() for entry in entries}
+        # No power loss brings these back, and a long run would have too many open.
+        unlisted = set(previous.values()).difference(*map(dict.values, self._listings.values()))
+        for inode in unlisted & self._files.keys():
+            os.close(self._files.pop(inode))
         for entry in entries:
             if entry.inode() not in self._files and not entry.is_dir():
                 self._files[entry.inode()] = os.open(entry.path, os.O_RDONLY)
