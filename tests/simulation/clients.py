@@ -201,7 +201,11 @@ class Documents:
         """
         recalls = []
         for params in [self.WIDE] + [self.NARROW] * 10:
-            plans, recall = self._query(node, self._vector(), params)
+            # On a slow disk, loading the shards again may take longer than a short timeout.
+            for _ in range(3):
+                plans, recall = self._query(node, self._vector(), params)
+                if plans:
+                    break
             if plans != {"hnsw"}:
                 return False
             recalls.append(recall)
