@@ -18,6 +18,7 @@ import http.client
 import itertools
 import pathlib
 import random
+import shutil
 import signal
 import sys
 import tempfile
@@ -225,6 +226,10 @@ class Faults:
         return self._nodes
 
     def compact_and_kill(self):
+        # No erasure is confirmed until the operator has deleted what earlier faults quarantined.
+        for node in self._nodes:
+            for path in node.data_dir.glob("quarantine/*"):
+                shutil.rmtree(path) if path.is_dir() else path.unlink()
         # The command fails if a connection to a replica is reset, and is then safe to repeat.
         command = ("admin", "compact", "--collection", workload.COLLECTION)
         deadline = time.monotonic() + AVAILABILITY_TIMEOUT_S
