@@ -197,7 +197,12 @@ class Faults:
         create_collection(
             self._cluster,
             "bulk",
-            {"size": size, "distance": "Dot", "hnsw_config": {"m": 4, "ef_construct": 4}},
+            {
+                "size": size,
+                "distance": "Dot",
+                "quantization_config": "Disabled",
+                "hnsw_config": {"m": 4, "ef_construct": 4},
+            },
         )
         for first in range(0, MEMORY_LIMIT_BYTES // (4 * size), batch):
             points = [
