@@ -96,6 +96,10 @@ uint64_t MemoryLimit::GrowthBytesLeft() const {
 Status MemoryLimit::CheckGrowth(uint64_t bytes) const {
   if (bytes < GrowthBytesLeft()) return OkStatus();
   CoverageMark("short_of_memory");
+  if (is_freeing_ && bytes < critical_bytes_ - high_watermark_bytes_) {
+    return MakeError(Reason::kOverloaded, "memory is being freed for new data",
+                     {{"retry_after_ms", "100"}});
+  }
   const uint64_t recovery_mib = recovery_reserved_bytes_ >> 20;
   const std::string recovery_note =
       recovery_mib == 0 ? std::string()

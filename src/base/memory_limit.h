@@ -48,8 +48,10 @@ class MemoryLimit {
   // until the pressure would become kCritical. At higher pressure, it is 0. Memory reserved with
   // UpdateRecoveryMemoryReservation counts as used.
   uint64_t GrowthBytesLeft() const;
-  // Returns MEMORY_FULL unless `bytes` is less than GrowthBytesLeft.
+  // Fails unless `bytes` is less than GrowthBytesLeft: with OVERLOADED, which callers retry, if
+  // memory is about to be freed, and otherwise with MEMORY_FULL.
   Status CheckGrowth(uint64_t bytes) const;
+  void set_is_freeing(bool is_freeing) { is_freeing_ = is_freeing; }
   // A restart loads each shard's last checkpoint. If data was deleted after the checkpoint, the
   // restart needs more memory than is now in use, so the shard reserves the difference. This
   // function changes such a reservation from `from_bytes` to `to_bytes`.
@@ -74,6 +76,7 @@ class MemoryLimit {
   const uint64_t critical_bytes_;
   const std::function<uint64_t()> measure_;
   mutable std::atomic<bool> was_full_{false};
+  std::atomic<bool> is_freeing_{false};
   std::atomic<uint64_t> reserved_bytes_{0};
   std::atomic<uint64_t> recovery_reserved_bytes_{0};
 };

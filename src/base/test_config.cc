@@ -12,6 +12,8 @@ const TestConfig* ActiveTestConfig() {
       .bulk_backlog_min = 32,
       .bulk_cell_size_min = 16,
       .train_count_min = 64,
+      .ivf_list_size_max = 8,
+      .ivf_buffer_bytes = 4 << 10,
       .checkpoint_interval = std::chrono::seconds(2),
       .checkpoint_changed_min = 8,
       .checkpoint_changed_fraction = 0.01,

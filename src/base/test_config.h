@@ -20,6 +20,8 @@ struct TestConfig {
   uint64_t bulk_backlog_min;                // index::IndexOptions
   uint64_t bulk_cell_size_min;              // index/bulk/candidate_search.cc
   uint64_t train_count_min;                 // index/code_store.cc
+  uint64_t ivf_list_size_max;               // index::IvfContext
+  uint64_t ivf_buffer_bytes;                // shard/index/ivf_index.cc
 
   std::chrono::milliseconds checkpoint_interval;  // shard::ShardOptions
   uint64_t checkpoint_changed_min;                // shard::ShardOptions

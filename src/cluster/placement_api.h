@@ -398,6 +398,10 @@ inline void FillStats(const ShardStats& stats, v1::Stats* out) {
   out->set_unindexed_payload_count(stats.unindexed_payload_count);
   out->set_index_bytes(stats.index_bytes);
   out->set_store_bytes(stats.store_bytes);
+  for (const std::string& name : stats.ivf_fields) {
+    const auto& listed = out->ivf_fields();
+    if (std::find(listed.begin(), listed.end(), name) == listed.end()) out->add_ivf_fields(name);
+  }
 }
 
 // Writes the members "reshardings" and "advice", for the REST API and the command line alike.

@@ -9,6 +9,7 @@
 
 #include "base/callback.h"
 #include "base/clock.h"
+#include "base/fair_share.h"
 #include "base/ids.h"
 #include "model/collection.h"
 #include "model/data_ops.h"
@@ -89,6 +90,7 @@ struct SearchRequest {
   // The ef_search of each vector field. The gateway sends these values because the worker's copy of
   // the cluster map may be stale. If empty, the worker uses its own values.
   std::vector<uint32_t> ef_search = {};
+  ClientId client = {};  // Each client's recall targets are met separately.
 };
 
 // Every read response has these fields:

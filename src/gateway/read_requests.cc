@@ -262,11 +262,18 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
   // The queries are shared with requests in flight, so modify a copy.
   std::vector<SearchQuery> changed;
   for (size_t i = 0; i < queries_.size(); ++i) {
-    if (queries_[i].filter.empty()) continue;
-    FilterRef filter = queries_[i].filter;
-    if (!AddIndexOptions(collection->payload_schema, &filter)) continue;
+    const SearchQuery& query = queries_[i];
+    FilterRef filter = query.filter;
+    const bool has_options =
+        !filter.empty() && AddIndexOptions(collection->payload_schema, &filter);
+    const VectorConfig* const field =
+        FindVectorField(collection->config.vectors, query.vector_name);
+    const bool inherits_recall = field != nullptr && field->index.recall() != 0 &&
+                                 query.params.recall() == 0 && query.params.ef() == 0;
+    if (!has_options && !inherits_recall) continue;
     if (changed.empty()) changed = queries_.all();
     changed[i].filter = std::move(filter);
+    if (inherits_recall) changed[i].params.set_recall(field->index.recall());
   }
   sent_queries_ = changed.empty() ? queries_ : cluster::SharedQueries(std::move(changed));
   ef_search_.clear();
@@ -279,7 +286,7 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
 void SearchOperation::Send(cluster::WorkerApi& worker, const Part<SearchOperation>& part,
                            Deadline deadline, Callback<cluster::SearchResponse> done) const {
   worker.Search({part.Route(), ShardReadOptions(part, options, deadline, part.input), sent_queries_,
-                 has_fetch_phase ? Select{} : select_, ef_search_},
+                 has_fetch_phase ? Select{} : select_, ef_search_, options.client},
                 std::move(done));
 }
 
@@ -613,6 +620,7 @@ void StatsOperation::Finish(Core&, const std::vector<Part<StatsOperation>*>& par
     report.stats.vector_bytes += stats.vector_bytes;
     report.stats.index_bytes += stats.index_bytes;
     report.stats.store_bytes += stats.store_bytes;
+    for (const std::string& name : stats.ivf_fields) report.stats.ivf_fields.push_back(name);
   }
   done_(std::move(report));
 }

@@ -25,14 +25,22 @@ vectron_library(vectron_index
     graph/remaining_candidates.cc
     hnsw_index.cc
     index_core.cc
+    ivf/ivf_codes.cc
+    ivf/ivf_files.cc
+    ivf/ivf_search.cc
+    ivf/ivf_tree.cc
+    ivf/ivf_updater.cc
+    ivf/ivf_writer.cc
     kernels/kernels.cc
     kernels/kernels_scalar.cc
     memory/epoch.cc
     memory/slab.cc
     memory/slab_array.cc
+    metric_space.cc
     multi/multi_checkpoint.cc
     multi/multi_index.cc
     dot_product_scale.cc
+    postings/index_file.cc
     postings/live_numbers.cc
     postings/max_score.cc
     postings/number_set.cc
@@ -88,6 +96,7 @@ vectron_test(index_test
     graph/entry_points_test.cc
     graph/visited_test.cc
     hnsw_index_test.cc
+    ivf/ivf_test.cc
     kernels/kernels_test.cc
     low_bit_index_test.cc
     magnitudes_test.cc

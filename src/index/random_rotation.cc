@@ -22,21 +22,31 @@ void Butterflies(float* __restrict low, float* __restrict high, size_t count) {
 // In-place unnormalized Walsh-Hadamard transform, which multiplies the norm by sqrt(size). `size`
 // must be a power of two and at least 4.
 void WalshHadamard(float* values, size_t size) {
-  // The first two stages are unrolled, because their loops are too short for the compiler to
-  // vectorize.
-  for (float* x = values; x < values + size; x += 4) {
-    const float a = x[0] + x[1];
-    const float b = x[0] - x[1];
-    const float c = x[2] + x[3];
-    const float d = x[2] - x[3];
-    x[0] = a + c;
-    x[1] = b + d;
-    x[2] = a - c;
-    x[3] = b - d;
+  using Four = float __attribute__((vector_size(16), aligned(4), may_alias));
+  Four* const fours = reinterpret_cast<Four*>(values);
+  const size_t count = size / 4;
+  // The first two stages are within each vector.
+  for (Four* x = fours; x < fours + count; ++x) {
+    const Four pairs = *x * Four{1, -1, 1, -1} + __builtin_shufflevector(*x, *x, 1, 0, 3, 2);
+    *x = pairs * Four{1, 1, -1, -1} + __builtin_shufflevector(pairs, pairs, 2, 3, 0, 1);
   }
-  for (size_t half = 4; half < size; half *= 2) {
-    for (float* x = values; x < values + size; x += 2 * half) Butterflies(x, x + half, half);
+  // Two stages at a time need half the loads and stores.
+  size_t half = 1;
+  for (; 4 * half <= count; half *= 4) {
+    for (Four* block = fours; block < fours + count; block += 4 * half) {
+      for (Four* x = block; x < block + half; ++x) {
+        const Four a = x[0] + x[half];
+        const Four b = x[0] - x[half];
+        const Four c = x[2 * half] + x[3 * half];
+        const Four d = x[2 * half] - x[3 * half];
+        x[0] = a + c;
+        x[half] = b + d;
+        x[2 * half] = a - c;
+        x[3 * half] = b - d;
+      }
+    }
   }
+  if (half < count) Butterflies(values, values + size / 2, size / 2);
 }
 
 // Each round applies the Walsh-Hadamard transform to `block` consecutive components: the first ones

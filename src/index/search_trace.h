@@ -15,8 +15,8 @@ class SearchTrace {
   SearchTrace& operator=(const SearchTrace&) = delete;
 
   // Returns the name of the plan that the last search used, or "" if there was no search. The names
-  // are user-visible: "scan", "hnsw", "hnsw_inline_filter", "hnsw_two_hop", "hnsw_from_examples"
-  // and "inverted_index".
+  // are user-visible: "scan", "hnsw", "hnsw_inline_filter", "hnsw_two_hop", "hnsw_from_examples",
+  // "ivf", "ivf_from_examples" and "inverted_index".
   const char* plan() const { return plan_; }
   // Returns the number of vectors or codes that queries were compared with.
   uint64_t compared_count() const { return compared_count_; }

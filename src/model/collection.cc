@@ -283,6 +283,14 @@ VectorConfig WithIndexSettings(VectorConfig current, const VectorConfig& desired
   return current;
 }
 
+std::string_view IndexReasonOf(const VectorConfig& config, bool has_ivf) {
+  using Settings = model::IndexSettings;
+  if (!SupportsIvf(config)) return "only_kind";
+  if (config.index.kind() == Settings::KIND_AUTO)
+    return has_ivf ? "exceeds_memory" : "fits_in_memory";
+  return has_ivf == UsesIvf(config) ? "pinned" : "being_replaced";
+}
+
 const VectorConfig* FindVectorField(const std::vector<VectorConfig>& vectors,
                                     std::string_view name) {
   for (const VectorConfig& vector : vectors) {

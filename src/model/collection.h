@@ -107,6 +107,17 @@ bool IsSameVectorSpace(const VectorConfig& a, const VectorConfig& b);
 // Returns a copy of `current` whose index build settings are taken from `desired`. Sparse
 // vector fields have no such settings.
 VectorConfig WithIndexSettings(VectorConfig current, const VectorConfig& desired);
+// Whether an IVF index can serve the field (ADR 96). Its codes estimate only inner products.
+inline bool SupportsIvf(const VectorConfig& config) {
+  return config.kind == VectorKind::kDense && config.metric != Metric::kManhattan;
+}
+// In a shard's descriptor, this tells which index serves the field, even if no setting pins it.
+inline bool UsesIvf(const VectorConfig& config) {
+  return SupportsIvf(config) && config.index.kind() == model::IndexSettings::KIND_IVF;
+}
+// Returns why a field with these settings has, or does not have, an IVF index. See
+// Explanation.index_reason in vectron.proto.
+std::string_view IndexReasonOf(const VectorConfig& config, bool has_ivf);
 // Returns the vector field with this name, or null.
 const VectorConfig* FindVectorField(const std::vector<VectorConfig>& vectors,
                                     std::string_view name);

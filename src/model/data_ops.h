@@ -265,6 +265,9 @@ struct SearchExplanation {
   // Name and duration of each phase, in order.
   std::vector<std::pair<std::string, uint64_t>> phases_us;
   uint64_t vector_read_count = 0;  // Number of vectors that the index read from disk.
+  // For dense vectors. See Explanation in vectron.proto.
+  uint32_t ef = 0;
+  std::string index_reason = {};
 };
 
 // A sort key: a number, or a time in microseconds since the Unix epoch. uint64_t is used for
@@ -413,6 +416,8 @@ struct ShardStats {
   // Recent averages. A write is one log entry.
   uint64_t searches_per_second = 0;
   uint64_t writes_per_second = 0;
+  // The vector fields that an IVF index serves. In a sum, each appears once for each such shard.
+  std::vector<std::string> ivf_fields = {};
 };
 
 }  // namespace vectron

@@ -457,6 +457,8 @@ Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query) 
                                                  : ValidateVectorQuery(config, query));
   if (query.k == 0) return InvalidArgument("k is 0, it must be at least 1");
   VECTRON_RETURN_IF_ERROR(ValidateSearchParams(query.params));
+  if (query.params.recall() != 0 && query.params.ef() != 0)
+    return InvalidArgument("recall and hnsw_ef cannot be combined, because each sets the effort");
   VECTRON_RETURN_IF_ERROR(CheckFilterLimits(query.filter.size_stats()));
   if (!query.after.has_value()) return OkStatus();
   if (query.offset > 0) return InvalidArgument("offset and after cannot be combined");

@@ -11,11 +11,13 @@ vectron_library(vectron_shard
     index/checkpoint_policy.cc
     index/dense_index.cc
     index/index.cc
+    index/index_choice.cc
     index/index_definition.cc
     index/index_directory.cc
     index/index_set.cc
     index/index_stats.cc
     index/indexer.cc
+    index/ivf_index.cc
     index/postings_index.cc
     index/recovery_memory_reservation.cc
     index/slot_map.cc

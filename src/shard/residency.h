@@ -25,4 +25,12 @@ struct ShardUsage {
   bool has_vectors_in_memory = false;  // A search reads none from the store.
 };
 
+// The memory of the dense fields whose kind of index the node may choose (ADR 96).
+struct IndexChoices {
+  uint64_t graph_bytes = 0;        // Of the graphs that an IVF index could replace.
+  uint64_t saved_graph_bytes = 0;  // That graphs would take in the place of the IVF indexes.
+  bool is_moving_to_ivf = false;
+  bool is_moving_to_graph = false;
+};
+
 }  // namespace vectron::shard

@@ -16,9 +16,9 @@
 #include "model/resharding.h"
 #include "shard/apply/applier.h"
 #include "shard/index/dense_index.h"
+#include "shard/index/index_choice.h"
 #include "shard/index/index_stats.h"
 #include "shard/index/indexer.h"
-#include "shard/index/postings_index.h"
 #include "shard/read/shard_reader.h"
 #include "shard/recovery/snapshot.h"
 #include "shard/shard_loader.h"
@@ -92,11 +92,9 @@ bool DiffersByMoreThan(uint64_t count, uint64_t before, uint64_t divisor) {
   return std::max(count, before) - std::min(count, before) > before / divisor;
 }
 
-bool WantsMerge(const ReadView& view) {
-  return std::any_of(view.indexes.begin(), view.indexes.end(), [](const ReadView::Entry& entry) {
-    return entry.postings != nullptr &&
-           static_cast<const PostingsIndex&>(*entry.index).WantsMerge();
-  });
+bool HasUpkeep(const ReadView& view) {
+  return std::any_of(view.indexes.begin(), view.indexes.end(),
+                     [](const ReadView::Entry& entry) { return entry.index->HasUpkeep(); });
 }
 
 }  // namespace
@@ -211,7 +209,10 @@ ShardUsage Shard::usage() const {
   usage.is_warm = now.has_indexes() ? HasAllDeclaredIndexes(*now.state) : !now.has_changes;
   usage.has_vectors_in_memory = now.has_indexes();
   if (!now.has_indexes()) return usage;
-  ForEachServingDenseIndex(*now.state->view(), [&](const DenseIndex& index) {
+  const ReadViewPtr view = now.state->view();
+  for (const ReadView::Entry* entry : view->fields)
+    usage.has_vectors_in_memory &= entry == nullptr || entry->ivf == nullptr;
+  ForEachServingDenseIndex(*view, [&](const DenseIndex& index) {
     usage.has_vectors_in_memory &= index.vectors().HasVectorsInMemory();
   });
   return usage;
@@ -240,6 +241,17 @@ StatusOr<bool> Shard::Unload() {
   return loader_->Unload(HashQuantiles());
 }
 
+IndexChoices Shard::index_choices() const {
+  const ShardLoader::Current now = loader_->current();
+  return now.has_indexes() ? IndexChoicesOf(*now.state) : IndexChoices();
+}
+
+void Shard::ChooseIndexKind(model::IndexSettings::Kind kind) {
+  if (const ShardLoader::Current now = loader_->current(); now.has_indexes())
+    shard::ChooseIndexKind(*now.state, kind);
+  StartIndexing();
+}
+
 LogIndex Shard::AppliedIndex() const { return StoredPart(*loader_, &StoreState::hash).index; }
 
 LogIndex Shard::DurableIndex() const {
@@ -265,7 +277,7 @@ StatusOr<std::vector<consensus::ApplyResult>> Shard::Apply(
   const ReadViewPtr view = current.view();
   if (view->state.last_write != last_write) loader_->MarkUsed();
   if (current.filled_at() != filled_at) flushes_.Start();
-  if (WantsMerge(*view)) indexer_.Start();
+  if (HasUpkeep(*view)) indexer_.Start();
   if (!now.has_indexes()) {
     loader_->FindUnindexedChanges();
     StartIndexing();
@@ -330,16 +342,16 @@ Status Shard::RestoreSnapshot(const std::string& dir) {
   VECTRON_ASSIGN_OR_RETURN(const uint64_t bytes, memory ? MemoryBytesOfSnapshot(dir) : 0);
   if (bytes > 0 && environment_.make_room) environment_.make_room(bytes);
   if (bytes > 0 && !memory->Fits(bytes)) UnloadDenseIndexes(*old);
-  if (bytes > 0) VECTRON_RETURN_IF_ERROR(Annotate(memory->Reserve(bytes), context));
+  const Status reserved = bytes > 0 ? memory->Reserve(bytes) : OkStatus();
   const absl::Cleanup unreserve = [&] {
-    if (bytes > 0) memory->Unreserve(bytes);
+    if (bytes > 0 && reserved.ok()) memory->Unreserve(bytes);
   };
 
   VECTRON_ASSIGN_OR_RETURN(const std::string path, directory_.PrepareNext());
   const auto install = [&]() -> Status {
     VECTRON_RETURN_IF_ERROR(CloneSnapshot(dir, path));
     VECTRON_ASSIGN_OR_RETURN(auto next,
-                             loader_->OpenWithIndexes(path, ShardState::Mode::kFromSnapshot));
+                             loader_->OpenWithIndexes(path, ShardState::Mode::kFromSnapshot, reserved));
     VECTRON_RETURN_IF_ERROR(directory_.SwitchToNext());
     loader_->Install(std::move(next));
     StartIndexing();
@@ -357,7 +369,7 @@ void Shard::UnloadDenseIndexes(ShardState& state) const {
     MutexLock lock(state.apply_mutex);
     const IndexSet::Members members = state.indexes.members();
     for (const IndexSet::Member& member : *members) {
-      if (member.index->postings() != nullptr) continue;
+      if (!member.index->is_graph() && !member.index->is_ivf()) continue;
       unloaded.push_back(member.index);
       state.indexes.Replace(member.index, OkStatus());
     }
@@ -450,6 +462,11 @@ ShardStats Shard::Stats() const {
     // An index has been declared, and is about to be built.
     if (now.has_changes) stats.unindexed_payload_count = stats.point_count;
   }
+  const ShardDescriptorPtr descriptor =
+      now.state != nullptr ? now.state->view()->store->descriptor() : now.summary->descriptor;
+  for (size_t i = 0; descriptor != nullptr && i < descriptor->vectors.size(); ++i) {
+    if (UsesIvf(descriptor->vectors[i])) stats.ivf_fields.push_back(descriptor->vectors[i].name);
+  }
   stats.searches_per_second = searches_.per_second();
   stats.writes_per_second = writes_.per_second();
   return stats;
@@ -502,7 +519,7 @@ bool Shard::DoIndexWork(size_t count_max) {
   const IndexSet::Members members = current->indexes.members();
   bool made_progress = false;
   for (const IndexSet::Member& member : *members) {
-    if (member.index->is_current && member.index->definition().kind() == IndexDefinition::DENSE)
+    if (member.index->is_current && member.index->is_graph())
       made_progress |= static_cast<DenseIndex&>(*member.index).DoBackgroundWork(count_max);
   }
   return made_progress;
@@ -540,7 +557,7 @@ void Shard::Tick() {
   // Any write may have left a segment with many dead numbers.
   const bool has_writes =
       std::exchange(merged_as_of_, view->state.last_write) != view->state.last_write;
-  if (has_writes || WantsMerge(*view) || HasWorkForIndexer(*current)) indexer_.Start();
+  if (has_writes || HasUpkeep(*view) || HasWorkForIndexer(*current)) indexer_.Start();
 
   bool is_due = false;
   ForEachDenseIndex(*view, [&](DenseIndex& index) { is_due |= index.IsSaveDue(SaveRule::kIfDue); });

@@ -89,7 +89,7 @@ class Shard : public consensus::StateMachine {
   // Verifies the snapshot as its receiver will. A failure is recorded in CorruptionStatus().
   StatusOr<LogIndex> SaveSnapshot(const std::string& dir) override;
   // If the old and new indexes do not both fit in memory, frees the old ones first. Returns
-  // MEMORY_FULL if the new ones still do not fit.
+  // MEMORY_FULL if the new ones still do not fit, and cannot be IVF indexes instead.
   Status RestoreSnapshot(const std::string& dir) override;
 
   // --- Reads ---
@@ -141,6 +141,10 @@ class Shard : public consensus::StateMachine {
   // Saves the shard and frees all but its summary. Returns false if it is unloaded already, is in
   // use, has failed, or has indexing to do. Calls must not overlap.
   StatusOr<bool> Unload();
+  // Only the graphs of a loaded shard count.
+  IndexChoices index_choices() const;
+  // Replaces the indexes of a loaded shard in the background, except where a setting pins the kind.
+  void ChooseIndexKind(model::IndexSettings::Kind kind);
 
   // --- Maintenance ---
 

@@ -11,6 +11,7 @@
 #include "base/coverage_mark.h"
 #include "base/logging.h"
 #include "shard/index/dense_index.h"
+#include "shard/index/index_choice.h"
 #include "shard/index/index_stats.h"
 #include "shard/index/indexer.h"
 #include "storage/file_scrub.h"
@@ -21,6 +22,8 @@ namespace {
 constexpr std::chrono::milliseconds kLoaderPollPeriod{1};
 // Monitoring holds a state for microseconds at a time, so Unload waits a little for its end.
 constexpr int kUnloadAttemptsMax = 10;
+// How long requests wait for other shards to become idle and leave memory.
+constexpr std::chrono::seconds kShortageTime{10};
 
 // Brings the serving dense indexes up to date.
 Status LoadDenseIndexes(ShardState& state) {
@@ -71,10 +74,20 @@ Status ShardLoader::Open(const std::string& path, ShardState::Mode mode) {
 }
 
 StatusOr<std::shared_ptr<ShardState>> ShardLoader::OpenWithIndexes(const std::string& path,
-                                                                   ShardState::Mode mode) const {
+                                                                   ShardState::Mode mode, const Status& reserved) const {
   const TimePoint begin = environment_.runtime->Now();
   VECTRON_ASSIGN_OR_RETURN(auto state, ShardState::Open(path, mode, options_, environment_));
   const TimePoint opened = environment_.runtime->Now();
+  const MemoryLimit* const memory = environment_.memory;
+  const auto lacks_memory = [&] {
+    const uint64_t bytes = IndexBytesOf(*state);
+    return memory != nullptr && bytes >= options_.large_index_bytes && !memory->Fits(bytes);
+  };
+  if (mode == ShardState::Mode::kFromSnapshot ? !reserved.ok() : lacks_memory()) {
+    if (IndexChoicesOf(*state).graph_bytes < options_.large_index_bytes) VECTRON_RETURN_IF_ERROR(reserved);
+    VECTRON_RETURN_IF_ERROR(AbandonGraphs(*state));
+    if (lacks_memory()) VECTRON_RETURN_IF_ERROR(reserved);
+  }
   VECTRON_RETURN_IF_ERROR(LoadDenseIndexes(*state));
   if (mode == ShardState::Mode::kCreate) return state;
   const TimePoint end = environment_.runtime->Now();
@@ -218,7 +231,9 @@ Status ShardLoader::LoadIndexes(const Current& loaded) {
 
 Status ShardLoader::ReserveAndLoad(const Current& loaded) {
   ShardState& state = *loaded.state;
-  uint64_t bytes = std::max(loaded.summary->stats.index_bytes, IndexBytesOf(state));
+  // The summary does not know of graphs that have been abandoned since.
+  const bool is_outdated = loaded.summary->descriptor->vectors != state.view()->store->descriptor()->vectors;
+  uint64_t bytes = std::max(is_outdated ? 0 : loaded.summary->stats.index_bytes, IndexBytesOf(state));
   if (bytes < options_.large_index_bytes) return LoadDenseIndexes(state);
   const TimePoint begin = environment_.runtime->Now();
   MemoryLimit* const memory = environment_.memory;
@@ -228,9 +243,13 @@ Status ShardLoader::ReserveAndLoad(const Current& loaded) {
       state.view()->state.hash.point_count < loaded.summary->state.hash.point_count / 8 * 7) {
     const IndexSet::Members members = state.indexes.members();
     for (const IndexSet::Member& member : *members) {
-      if (member.index->definition().kind() == IndexDefinition::DENSE)
+      if (member.index->is_graph())
         static_cast<DenseIndex&>(*member.index).StartOverUnlessLoaded();
     }
+    bytes = IndexBytesOf(state);
+  }
+  if (memory != nullptr && !memory->Fits(bytes) && IsShortageLasting(bytes)) {
+    VECTRON_RETURN_IF_ERROR(AbandonGraphs(state));
     bytes = IndexBytesOf(state);
   }
   // An earlier attempt may have loaded a part.
@@ -246,6 +265,14 @@ Status ShardLoader::ReserveAndLoad(const Current& loaded) {
   VECTRON_LOG_INFO("shard {}: loaded its indexes in {} ms", options_.shard.value(),
                    MillisecondsOf(environment_.runtime->Now() - begin));
   return OkStatus();
+}
+
+bool ShardLoader::IsShortageLasting(uint64_t bytes) {
+  const TimePoint now = environment_.runtime->Now();
+  if (!shortage_.has_value() || now > shortage_->second + kShortageTime) shortage_ = {now, now};
+  shortage_->second = now;
+  return now >= shortage_->first + kShortageTime ||
+         bytes > environment_.memory->high_watermark_bytes() / 4 * 3;
 }
 
 bool ShardLoader::Declare(const DeclaredIndexes& declared) {

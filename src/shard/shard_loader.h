@@ -44,8 +44,10 @@ class ShardLoader {
   // With ShardOptions::opens_on_demand, a state that has a summary stays unloaded, or opens only
   // its store if the summary is outdated. Otherwise this is OpenWithIndexes and Install.
   Status Open(const std::string& path, ShardState::Mode mode);
+  // For a snapshot, `reserved` tells whether memory for its indexes could be reserved.
   StatusOr<std::shared_ptr<ShardState>> OpenWithIndexes(const std::string& path,
-                                                        ShardState::Mode mode) const;
+                                                        ShardState::Mode mode,
+                                                        const Status& reserved = {}) const;
   // Replaces the current state, whose store must be open, with one from OpenWithIndexes.
   void Install(std::shared_ptr<ShardState> state);
 
@@ -54,7 +56,7 @@ class ShardLoader {
   StatusOr<Current> OpenStore(User user);
   // Loads the dense indexes of a result of OpenStore. The others are then left to the indexer.
   // Fails with MEMORY_FULL if they are large, and do not fit even after idle shards have been
-  // unloaded.
+  // unloaded. If that lasts, IVF indexes take the place of the graphs.
   Status LoadIndexes(const Current& loaded);
   // Saves and frees the state. Returns false if it is in use, has failed, or has work to do.
   StatusOr<bool> Unload(std::vector<uint64_t> hash_quantiles);
@@ -80,6 +82,8 @@ class ShardLoader {
   StatusOr<std::shared_ptr<ShardState>> Reopen(const std::string& path,
                                                const ShardSummary& summary) const;
   Status ReserveAndLoad(const Current& loaded);
+  // Call when indexes of this size do not fit. Returns whether to stop waiting for memory.
+  bool IsShortageLasting(uint64_t bytes);
   void MakeRoom(uint64_t bytes) const;
   static bool HasWork(const Current& loaded);
   // Returns nullopt before the first call of Declare.
@@ -90,6 +94,8 @@ class ShardLoader {
   const ShardOptions& options_;
   const ShardEnvironment& environment_;
   std::atomic<bool> is_loading_indexes_{false};
+  // For the loader of the indexes: when they first and last did not fit.
+  std::optional<std::pair<TimePoint, TimePoint>> shortage_;
 
   Mutex load_mutex_;  // Held while the store is opened or closed.
   mutable Mutex mutex_;

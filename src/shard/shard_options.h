@@ -63,6 +63,14 @@ struct ShardOptions {
   size_t write_buffer_bytes = 24 << 20;
 };
 
+// What a shard knows about a search of a dense field, once it has evaluated the filter.
+struct DenseSearchFacts {
+  bool is_ivf = false;
+  uint64_t matching_count = 0;
+  uint64_t vector_count = 0;
+  uint64_t written_count = 0;  // Points that this replica has ever written.
+};
+
 // Result size limits and search parameters for one read. The CPU limit and the deadline are not set
 // here. They come from the current request's Budget (base/budget.h).
 struct ReadLimits {
@@ -79,6 +87,8 @@ struct ReadLimits {
   // If not empty, the read sees only this tenant's points and id sets. The ids of a Get and the
   // cursors must be qualified anyway.
   std::string_view tenant = {};
+  // If set, it is called by each search of a dense field. A result other than 0 is the search's ef.
+  std::function<uint32_t(const DenseSearchFacts&)> choose_ef = nullptr;
 };
 
 using index::PageCache;
@@ -99,6 +109,7 @@ struct ShardEnvironment {
   ThreadPool* loads = nullptr;
   // Unloads idle shards if memory is short, or would be with this many more bytes. May be null.
   std::function<void(uint64_t bytes)> make_room = nullptr;
+  std::shared_ptr<PageCache> ivf_pages = nullptr;  // For the lists of IVF indexes. May be null.
 };
 
 }  // namespace vectron::shard

@@ -201,7 +201,7 @@ void ShardState::Publish(std::shared_ptr<const Store> store, const StoreState& s
   next->indexes.reserve(next->members->size());
   for (const IndexSet::Member& member : *next->members) {
     if (!member.index->is_current) continue;
-    next->indexes.push_back({member.index, member.index->postings()});
+    next->indexes.push_back({member.index, member.index->postings(), member.index->ivf()});
     if (member.role == IndexSet::Role::kServing)
       next->fields[member.index->definition().field_number()] = &next->indexes.back();
   }

@@ -7,9 +7,11 @@ vectron_library(vectron_worker
     expirer.cc
     file_transfers.cc
     hash_reporter.cc
+    index_chooser.cc
     index_threads.cc
     membership_reconciler.cc
     recall_monitor.cc
+    recall_tuner.cc
     replica_directories.cc
     request_handler.cc
     resharder.cc

@@ -124,6 +124,7 @@ bool IsSmall(const cluster::SearchRequest& request, const CollectionConfig& coll
   for (const SearchQuery& query : request.queries) {
     if (query.params.exact() || query.examples.has_value() || !query.filter.empty()) return false;
     if (query.params.ignore_quantization() || query.params.oversampling() > 1) return false;
+    if (query.params.recall() != 0) candidates += kSmallSearchCandidatesMax / 4;
     // The cost of a sparse or text search depends on its posting lists, not on k.
     if (!query.indices.empty() || query.text.has_value()) return false;
     candidates += std::max(query.k, query.params.ef());
@@ -737,6 +738,10 @@ void RequestHandler::Search(cluster::SearchRequest request,
       SearchExplanation* const explanation =
           has_explain ? &response.explanations.emplace_back() : nullptr;
       limits.ef = EfOf(*hosted.collection, r, query);
+      RecallMonitor::Observation observed{hosted.info.id, r.client, &query, &limits};
+      limits.choose_ef = [recall, &observed](const shard::DenseSearchFacts& facts) {
+        return recall->ChooseEf(facts, &observed);
+      };
       VECTRON_ASSIGN_OR_RETURN(auto hits, reader.Search(query, r.select, limits, explanation));
       for (const ScoredRecord& hit : hits) {
         limits.bytes_max -= std::min(limits.bytes_max, ContentBytes(hit.record));
@@ -744,7 +749,7 @@ void RequestHandler::Search(cluster::SearchRequest request,
       }
       VECTRON_RETURN_IF_ERROR(memory.Add(MemoryBytes(hits)));
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
-      recall->Offer(hosted.info.id, query, limits, reader.view().applied(), hits);
+      recall->Offer(observed, reader.view().applied(), hits);
       response.results.push_back(std::move(hits));
     }
     return response;

@@ -19,6 +19,8 @@ constexpr std::chrono::milliseconds kUnloadPeriod{250};
 constexpr std::chrono::seconds kListPeriod{1};
 constexpr std::chrono::seconds kMakeRoomTimeout{5};
 constexpr std::chrono::seconds kUnloadRetryDelay{30};
+// On a full node, writes wait this long for a shard to become idle.
+constexpr std::chrono::seconds kReliefTimeout{2};
 // Background work may take several calls, such as those of a backup.
 constexpr std::chrono::seconds kBackgroundIdleTime{2};
 
@@ -85,10 +87,27 @@ void Unloader::Run() {
     if (now >= next_list || IdleTimeMin(wanted_bytes) <= kNearlyFullIdleTime) {
       next_list = now + kListPeriod;
       if (environment_.has_disk_space()) UnloadIdleShards(wanted_bytes);
+      if (environment_.memory != nullptr) UpdateIsFreeing(now);
     }
     MutexLock lock(mutex_);
     if (std::exchange(served_count_, request) != request) changed_.NotifyAll();
   }
+}
+
+void Unloader::UpdateIsFreeing(TimePoint now) {
+  MemoryLimit& memory = *environment_.memory;
+  if (!chooser_.has_value()) chooser_.emplace(&memory);
+  const std::vector<HostedShardPtr> shards = environment_.table->All();
+  const bool is_moving = chooser_->Update(shards, now);
+  if (memory.GrowthBytesLeft() > 0) relieved_at_ = now;
+  // The collection that was used last stays, so another one must be loaded.
+  const std::string* name = nullptr;
+  const bool has_others = std::any_of(shards.begin(), shards.end(), [&](const HostedShardPtr& hosted) {
+    if (hosted->shard->usage().residency == shard::Residency::kUnloaded) return false;
+    if (name == nullptr) name = &hosted->collection->name;
+    return *name != hosted->collection->name;
+  });
+  memory.set_is_freeing(is_moving || (has_others && now < relieved_at_ + kReliefTimeout));
 }
 
 Duration Unloader::IdleTimeMin(uint64_t wanted_bytes) const {
@@ -173,6 +192,7 @@ bool Unloader::Unload(const HostedShard& hosted) {
   }
   if (!unloaded.value_or(false)) return false;
   unload_count_.Increment();
+  relieved_at_ = environment_.runtime->Now();
   return true;
 }
 

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <vector>
 
 #include "base/cache_budget.h"
@@ -11,6 +12,7 @@
 #include "base/metrics.h"
 #include "base/mutex.h"
 #include "base/runtime.h"
+#include "worker/index_chooser.h"
 #include "worker/shard_table.h"
 
 namespace vectron::worker {
@@ -25,6 +27,8 @@ namespace vectron::worker {
 //   that was used last leaves only for one that cannot be loaded otherwise. If it left a full node,
 //   writes would resume, and it would grow until it could not return.
 //
+// It also runs the IndexChooser. While either can free memory, writes wait instead of failing.
+//
 // Thread-safe.
 class Unloader {
  public:
@@ -32,7 +36,7 @@ class Unloader {
   struct Environment {
     Runtime* runtime = nullptr;
     const ShardTable* table = nullptr;
-    const MemoryLimit* memory = nullptr;        // Null means unlimited.
+    MemoryLimit* memory = nullptr;  // Null means unlimited.
     const CacheBudget* cache_budget = nullptr;  // May be null.
     MetricsRegistry* metrics = nullptr;
     // Opening a store writes to the disk, so no shard leaves while this returns false.
@@ -61,10 +65,14 @@ class Unloader {
   std::vector<Candidate> ListCandidates() const;
   void UnloadIdleShards(uint64_t wanted_bytes);
   bool Unload(const HostedShard& hosted);
+  void UpdateIsFreeing(TimePoint now);
 
   const Environment environment_;
   prometheus::Counter& unload_count_;
   std::map<ShardId, TimePoint> retry_at_;  // After errors. For the thread.
+  // For the thread: when memory was last not full or a shard left, and what is left to try.
+  TimePoint relieved_at_;
+  std::optional<IndexChooser> chooser_;
   std::atomic<bool> is_stopping_{false};
 
   Mutex mutex_;

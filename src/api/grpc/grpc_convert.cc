@@ -133,6 +133,8 @@ void FillExplanation(const gateway::SearchResult::Explanation& explanation, v1::
   out->set_matching_count(explanation.search.matching_count);
   out->set_compared_count(explanation.search.compared_count);
   out->set_vector_read_count(explanation.search.vector_read_count);
+  out->set_ef(explanation.search.ef);
+  out->set_index_reason(explanation.search.index_reason);
   for (const auto& [name, time_us] : explanation.search.phases_us) {
     v1::Explanation::Phase* phase = out->add_phases();
     phase->set_name(name);

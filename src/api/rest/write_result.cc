@@ -95,6 +95,8 @@ void WriteExplanations(const Call& call,
     json->Key("shard").Value(explanation.shard.value()).Key("plan").Value(search.plan);
     json->Key("matching_count").Value(search.matching_count);
     json->Key("compared_count").Value(search.compared_count);
+    if (search.ef != 0) json->Key("ef").Value(search.ef);
+    if (!search.index_reason.empty()) json->Key("index_reason").Value(search.index_reason);
     json->Key("vector_read_count").Value(search.vector_read_count).Key("phases_us").Begin('{');
     for (const auto& [name, microseconds] : search.phases_us) json->Key(name).Value(microseconds);
     json->End('}').End('}');

@@ -101,6 +101,8 @@ void Pack(const SearchExplanation& explanation, peer::SearchExplanation* out) {
   out->set_matching_count(explanation.matching_count);
   out->set_compared_count(explanation.compared_count);
   out->set_vector_read_count(explanation.vector_read_count);
+  out->set_ef(explanation.ef);
+  out->set_index_reason(explanation.index_reason);
   for (const auto& [name, duration_us] : explanation.phases_us) {
     peer::SearchExplanation::Phase* phase = out->add_phases();
     phase->set_name(name);
@@ -113,6 +115,8 @@ Status Unpack(const peer::SearchExplanation& message, SearchExplanation* out) {
   out->matching_count = message.matching_count();
   out->compared_count = message.compared_count();
   out->vector_read_count = message.vector_read_count();
+  out->ef = message.ef();
+  out->index_reason = message.index_reason();
   for (const peer::SearchExplanation::Phase& phase : message.phases()) {
     out->phases_us.emplace_back(phase.name(), phase.duration_us());
   }
@@ -461,6 +465,7 @@ void ToProto(const SearchRequest& value, peer::SearchRequest* out) {
   PackAll(value.queries.all(), out->mutable_queries());
   Pack(value.select, out->mutable_select());
   out->mutable_ef_search()->Add(value.ef_search.begin(), value.ef_search.end());
+  out->set_client(value.client.value());
 }
 
 Status FromProto(const peer::SearchRequest& message, SearchRequest* out) {
@@ -469,6 +474,7 @@ Status FromProto(const peer::SearchRequest& message, SearchRequest* out) {
   VECTRON_RETURN_IF_ERROR(UnpackAll(message.queries(), &queries));
   out->queries = std::move(queries);
   out->ef_search.assign(message.ef_search().begin(), message.ef_search().end());
+  out->client = ClientId(message.client());
   return Unpack(message.select(), &out->select);
 }
 
@@ -596,6 +602,7 @@ void ToProto(const ShardStats& value, peer::ShardStats* out) {
   out->set_vector_bytes(value.vector_bytes);
   out->set_searches_per_second(value.searches_per_second);
   out->set_writes_per_second(value.writes_per_second);
+  for (const std::string& name : value.ivf_fields) out->add_ivf_fields(name);
 }
 
 Status FromProto(const peer::ShardStats& message, ShardStats* out) {
@@ -608,7 +615,8 @@ Status FromProto(const peer::ShardStats& message, ShardStats* out) {
           .unindexed_payload_count = message.unindexed_payload_count(),
           .vector_bytes = message.vector_bytes(),
           .searches_per_second = message.searches_per_second(),
-          .writes_per_second = message.writes_per_second()};
+          .writes_per_second = message.writes_per_second(),
+          .ivf_fields = {message.ivf_fields().begin(), message.ivf_fields().end()}};
   return OkStatus();
 }
 

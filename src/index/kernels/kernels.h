@@ -16,6 +16,12 @@ inline constexpr size_t kPackedRowAlignmentBytes = 32;
 inline constexpr size_t kTileRows = 4;
 inline constexpr size_t kPanelColumns = 16;
 
+// Kernels::sum_nibbles works on up to this many codes at once, so it may read this many bytes after
+// the last code, and write this many sums after the last sum.
+inline constexpr size_t kNibbleLanesMax = 64;
+// Its sums cannot overflow with up to this many rows.
+inline constexpr size_t kNibbleRowsMax = 256;
+
 // The result of Kernels::sum_scaled_query. The scalar quantizer decodes dimension d as
 // low[d] + step[d] * code[d], so an inner product multiplies code[d] by the factor
 // query[d] * step[d].
@@ -77,6 +83,14 @@ struct Kernels {
   // Components must not be negative.
   void (*dot_panels)(const int16_t* rows, size_t row_count, const int16_t* panels,
                      size_t column_count, size_t length, uint32_t* products);
+
+  // FastScan (André et al., "Cache locality is not enough", VLDB 2015). `codes` has `row_count` rows
+  // of `count` bytes, and each column is one code. Each row has 32 entries in `tables`, all below
+  // 128: 16 for the low half of a byte, and 16 for the high half.
+  // sums[i] = sum over j of tables[32 * j + b % 16] + tables[32 * j + 16 + b / 16], where b is
+  // codes[j * count + i].
+  void (*sum_nibbles)(const uint8_t* tables, const uint8_t* codes, size_t row_count, size_t count,
+                      uint16_t* sums);
 
   void (*l2_floats)(const float* query, const std::byte* const* rows, size_t count,
                     size_t dimension, float* distances);

@@ -317,6 +317,33 @@ inline void DotTile(const int16_t* rows, const int16_t* panel, size_t length, si
   }
 }
 
+void SumNibbles(const uint8_t* tables, const uint8_t* codes, size_t row_count, size_t count,
+                uint16_t* sums) {
+  const __m256i mask = _mm256_set1_epi8(15);
+  for (size_t first = 0; first < count; first += 32) {
+    // A 16-bit lane has two codes. `both` gets the even one's sum plus 256 times the odd one's.
+    __m256i both = _mm256_setzero_si256();
+    __m256i odd = _mm256_setzero_si256();
+    for (size_t j = 0; j < row_count; ++j) {
+      const auto* const table = reinterpret_cast<const __m128i*>(tables + 32 * j);
+      const __m256i bytes =
+          _mm256_loadu_si256(reinterpret_cast<const __m256i*>(codes + j * count + first));
+      const __m256i sum = _mm256_add_epi8(
+          _mm256_shuffle_epi8(_mm256_broadcastsi128_si256(_mm_loadu_si128(table)), bytes & mask),
+          _mm256_shuffle_epi8(_mm256_broadcastsi128_si256(_mm_loadu_si128(table + 1)),
+                              _mm256_srli_epi16(bytes, 4) & mask));
+      both = _mm256_add_epi16(both, sum);
+      odd = _mm256_add_epi16(odd, _mm256_srli_epi16(sum, 8));
+    }
+    const __m256i even = _mm256_sub_epi16(both, _mm256_slli_epi16(odd, 8));
+    const __m256i low = _mm256_unpacklo_epi16(even, odd);
+    const __m256i high = _mm256_unpackhi_epi16(even, odd);
+    auto* const out = reinterpret_cast<__m256i*>(sums + first);
+    _mm256_storeu_si256(out, _mm256_permute2x128_si256(low, high, 0x20));
+    _mm256_storeu_si256(out + 1, _mm256_permute2x128_si256(low, high, 0x31));
+  }
+}
+
 }  // namespace
 
 void DotPackedAvx2(const int8_t* query, const std::byte* const* rows, size_t count, size_t bytes,
@@ -346,6 +373,7 @@ constexpr Kernels kAvx2Kernels = {
     .l1_weighted_codes = L1WeightedCodes,
     .dot_packed = DotPackedAvx2,
     .dot_panels = DotPanelsAvx2,
+    .sum_nibbles = SumNibbles,
     .l2_floats = L2Floats,
     .l1_floats = L1Floats,
     .dot_floats = DotFloats,

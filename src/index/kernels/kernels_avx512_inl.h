@@ -232,5 +232,34 @@ void QuantizeScaledQuery(const float* query, const float* step, float scale, siz
   }
 }
 
+void SumNibbles(const uint8_t* tables, const uint8_t* codes, size_t row_count, size_t count,
+                uint16_t* sums) {
+  const __m512i mask = _mm512_set1_epi8(15);
+  for (size_t first = 0; first < count; first += 64) {
+    // A 16-bit lane has two codes. `both` gets the even one's sum plus 256 times the odd one's.
+    __m512i both = _mm512_setzero_si512();
+    __m512i odd = _mm512_setzero_si512();
+    for (size_t j = 0; j < row_count; ++j) {
+      const auto* const table = reinterpret_cast<const __m128i*>(tables + 32 * j);
+      const __m512i bytes = _mm512_loadu_si512(codes + j * count + first);
+      const __m512i sum = _mm512_add_epi8(
+          _mm512_shuffle_epi8(_mm512_maskz_broadcast_i32x4(0xFFFF, _mm_loadu_si128(table)),
+                              bytes & mask),
+          _mm512_shuffle_epi8(_mm512_maskz_broadcast_i32x4(0xFFFF, _mm_loadu_si128(table + 1)),
+                              _mm512_srli_epi16(bytes, 4) & mask));
+      both = _mm512_add_epi16(both, sum);
+      odd = _mm512_add_epi16(odd, _mm512_srli_epi16(sum, 8));
+    }
+    const __m512i even = _mm512_sub_epi16(both, _mm512_slli_epi16(odd, 8));
+    const __m512i low = _mm512_unpacklo_epi16(even, odd);
+    const __m512i high = _mm512_unpackhi_epi16(even, odd);
+    _mm512_storeu_si512(sums + first, _mm512_permutex2var_epi64(
+                                          low, _mm512_setr_epi64(0, 1, 8, 9, 2, 3, 10, 11), high));
+    _mm512_storeu_si512(
+        sums + first + 32,
+        _mm512_permutex2var_epi64(low, _mm512_setr_epi64(4, 5, 12, 13, 6, 7, 14, 15), high));
+  }
+}
+
 }  // namespace
 }  // namespace vectron::index

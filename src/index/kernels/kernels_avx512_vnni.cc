@@ -28,6 +28,7 @@ constexpr Kernels kAvx512VnniKernels = {
     .l1_weighted_codes = L1WeightedCodes,
     .dot_packed = DotPackedAvx2,
     .dot_panels = DotPanelsAvx2,
+    .sum_nibbles = SumNibbles,
     .l2_floats = L2Floats,
     .l1_floats = L1Floats,
     .dot_floats = DotFloats,

@@ -30,6 +30,7 @@ constexpr Kernels kNeonDotprodKernels = {
     .l1_weighted_codes = L1WeightedCodes,
     .dot_packed = DotPackedPortable,
     .dot_panels = DotPanels,
+    .sum_nibbles = SumNibbles,
     .l2_floats = L2Floats,
     .l1_floats = L1Floats,
     .dot_floats = DotFloats,

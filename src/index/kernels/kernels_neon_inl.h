@@ -274,5 +274,23 @@ void QuantizeScaledQuery(const float* query, const float* step, float scale, siz
   kScalarKernels.quantize_scaled_query(query + d, step + d, scale, dimension - d, factors + d);
 }
 
+void SumNibbles(const uint8_t* tables, const uint8_t* codes, size_t row_count, size_t count,
+                uint16_t* sums) {
+  for (size_t first = 0; first < count; first += 16) {
+    uint16x8_t low = vdupq_n_u16(0);
+    uint16x8_t high = vdupq_n_u16(0);
+    for (size_t j = 0; j < row_count; ++j) {
+      const uint8x16_t bytes = vld1q_u8(codes + j * count + first);
+      const uint8x16_t sum =
+          vaddq_u8(vqtbl1q_u8(vld1q_u8(tables + 32 * j), vandq_u8(bytes, vdupq_n_u8(15))),
+                   vqtbl1q_u8(vld1q_u8(tables + 32 * j + 16), vshrq_n_u8(bytes, 4)));
+      low = vaddw_u8(low, vget_low_u8(sum));
+      high = vaddw_high_u8(high, sum);
+    }
+    vst1q_u16(sums + first, low);
+    vst1q_u16(sums + first + 8, high);
+  }
+}
+
 }  // namespace
 }  // namespace vectron::index

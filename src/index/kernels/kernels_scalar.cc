@@ -185,6 +185,15 @@ void PackedSums(const int8_t* query, const std::byte* const* rows, size_t count,
   }
 }
 
+void SumNibbles(const uint8_t* tables, const uint8_t* codes, size_t row_count, size_t count,
+                uint16_t* sums) {
+  for (size_t i = 0; i < count; ++i) sums[i] = 0;
+  for (size_t j = 0; j < row_count; ++j, tables += 32, codes += count) {
+    for (size_t i = 0; i < count; ++i)
+      sums[i] = static_cast<uint16_t>(sums[i] + tables[codes[i] & 15] + tables[16 + codes[i] / 16]);
+  }
+}
+
 }  // namespace
 
 void DotPackedPortable(const int8_t* query, const std::byte* const* rows, size_t count,
@@ -203,6 +212,7 @@ constexpr Kernels kScalarKernels = {
     .l1_weighted_codes = L1WeightedCodes,
     .dot_packed = DotPackedPortable,
     .dot_panels = DotPanels,
+    .sum_nibbles = SumNibbles,
     .l2_floats = L2Floats,
     .l1_floats = L1Floats,
     .dot_floats = DotFloats,

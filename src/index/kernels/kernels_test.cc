@@ -229,6 +229,28 @@ TEST_P(KernelsTest, MatrixProductIsExactModulo32Bits) {
   }
 }
 
+TEST_P(KernelsTest, SumOfNibblesIsExact) {
+  Random random(1);
+  for (const size_t row_count : {size_t{1}, size_t{96}, kNibbleRowsMax}) {
+    for (const size_t count : {1, 15, 33, 64, 65, 200}) {
+      std::vector<uint8_t> tables(32 * row_count);
+      for (uint8_t& entry : tables) entry = count == 64 ? 127 : static_cast<uint8_t>(random.Below(128));
+      std::vector<uint8_t> codes(row_count * count + kNibbleLanesMax);
+      for (uint8_t& byte : codes) byte = static_cast<uint8_t>(random.Below(256));
+      std::vector<uint16_t> sums(count + kNibbleLanesMax);
+      kernels().sum_nibbles(tables.data(), codes.data(), row_count, count, sums.data());
+      for (size_t i = 0; i < count; ++i) {
+        int expected = 0;
+        for (size_t j = 0; j < row_count; ++j) {
+          const uint8_t byte = codes[j * count + i];
+          expected += tables[32 * j + byte % 16] + tables[32 * j + 16 + byte / 16];
+        }
+        ASSERT_EQ(sums[i], expected) << row_count << " rows, code " << i << " of " << count;
+      }
+    }
+  }
+}
+
 TEST_P(KernelsTest, DotProductOfCodesIsExact) {
   for (const size_t dimension : kDimensions) {
     // Keeps the dot product within int32_t: 8'421'504 is INT32_MAX / 255.

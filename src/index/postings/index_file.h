@@ -3,9 +3,14 @@
 #include <unistd.h>
 
 #include <atomic>
+#include <cstddef>
+#include <cstdint>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <utility>
+
+#include "base/error.h"
 
 namespace vectron::index {
 
@@ -30,5 +35,36 @@ class IndexFile {
 };
 
 using IndexFilePtr = std::shared_ptr<IndexFile>;
+
+// Keeps an index file open. Reads fail with OVERLOADED if the process is out of descriptors or
+// memory, and otherwise with CORRUPTION or INCOMPATIBLE_FORMAT.
+class IndexFileReader {
+ public:
+  // A file ends with a directory (see WrapWithChecksum), and then the offset of that.
+  struct Directory {
+    std::string bytes;
+    uint64_t offset = 0;
+    uint64_t file_bytes = 0;
+  };
+
+  // `file` must outlive this object.
+  explicit IndexFileReader(const IndexFile& file);
+  ~IndexFileReader();
+  IndexFileReader(const IndexFileReader&) = delete;
+  IndexFileReader& operator=(const IndexFileReader&) = delete;
+
+  // Starts to read a range into the operating system's cache.
+  void Prefetch(uint64_t offset, size_t size_bytes) const;
+  // Appends `padding_bytes` zeros.
+  StatusOr<std::string> Read(uint64_t offset, size_t size_bytes, size_t padding_bytes = 0) const;
+  StatusOr<Directory> ReadDirectory(std::string_view magic, uint32_t format) const;
+
+ private:
+  Status LastError() const;
+
+  const std::string& path_;
+  const int fd_;
+  Status status_;
+};
 
 }  // namespace vectron::index

@@ -12,6 +12,16 @@ size_t CachedBytes(const PagePtr& page) {
 
 }  // namespace
 
+PageCache::PageCache(size_t bytes_max, CacheBudget* budget)
+    : partition_bytes_max_(bytes_max / kPartitionCount), budget_(budget) {
+  if (budget_ != nullptr) budget_->Register(this);
+}
+
+PageCache::~PageCache() {
+  if (budget_ != nullptr) budget_->Unregister(this);
+  Clear();
+}
+
 uint64_t PageCache::NewOwner() {
   static std::atomic<uint64_t> next{0};
   return next++;
@@ -21,43 +31,64 @@ PagePtr PageCache::Find(const Key& key) {
   Partition& partition = PartitionOf(key);
   MutexLock lock(partition.mutex);
   const auto found = partition.positions.find(key);
+  if (budget_ != nullptr) budget_->RecordUse(*this, found == partition.positions.end());
   if (found == partition.positions.end()) return nullptr;
   partition.pages.splice(partition.pages.begin(), partition.pages, found->second);
   return found->second->second;
 }
 
 void PageCache::Insert(const Key& key, PagePtr page) {
-  if (CachedBytes(page) > partition_bytes_max_) return;
+  const size_t bytes = CachedBytes(page);
+  if (bytes > partition_bytes_max_) return;
   Partition& partition = PartitionOf(key);
   MutexLock lock(partition.mutex);
-  partition.Erase(key);
-  partition.bytes += CachedBytes(page);
+  Erase(partition, key);
+  const bool may_grow = budget_ == nullptr || budget_->HasRoom(*this);
+  const size_t bytes_max = may_grow ? partition_bytes_max_ : partition.bytes;
+  partition.bytes += bytes;
+  if (budget_ != nullptr) budget_->OnCached(bytes);
   partition.pages.emplace_front(key, std::move(page));
   partition.positions[key] = partition.pages.begin();
-  while (partition.bytes > partition_bytes_max_) partition.Erase(partition.pages.back().first);
+  while (partition.bytes > bytes_max) Erase(partition, partition.pages.back().first);
 }
 
 void PageCache::Erase(const Key& key) {
   Partition& partition = PartitionOf(key);
   MutexLock lock(partition.mutex);
-  partition.Erase(key);
+  Erase(partition, key);
 }
 
-void PageCache::Partition::Erase(const Key& key) {
-  const auto found = positions.find(key);
-  if (found == positions.end()) return;
-  bytes -= CachedBytes(found->second->second);
-  pages.erase(found->second);
-  positions.erase(found);
+size_t PageCache::Erase(Partition& partition, Key key) {
+  const auto found = partition.positions.find(key);
+  if (found == partition.positions.end()) return 0;
+  const size_t bytes = CachedBytes(found->second->second);
+  partition.bytes -= bytes;
+  if (budget_ != nullptr) budget_->OnDropped(bytes);
+  partition.pages.erase(found->second);
+  partition.positions.erase(found);
+  return bytes;
 }
 
 void PageCache::Clear() {
   for (Partition& partition : partitions_) {
     MutexLock lock(partition.mutex);
-    partition.pages.clear();
-    partition.positions.clear();
-    partition.bytes = 0;
+    while (!partition.pages.empty()) Erase(partition, partition.pages.back().first);
   }
+}
+
+uint64_t PageCache::Release(uint64_t bytes) {
+  if (bytes == 0) return 0;
+  uint64_t total = 0;
+  for (Partition& partition : partitions_) {
+    MutexLock lock(partition.mutex);
+    for (const uint64_t before = total;
+         !partition.pages.empty() && total - before <= bytes / kPartitionCount;) {
+      total += Erase(partition, partition.pages.back().first);
+    }
+  }
+  // Until the allocator returns them, the pages count as required memory.
+  if (total > 0) ReleaseFreeHeap();
+  return total;
 }
 
 size_t PageCache::memory_bytes() const {

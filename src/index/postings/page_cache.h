@@ -10,6 +10,7 @@
 #include <string>
 #include <utility>
 
+#include "base/cache_budget.h"
 #include "base/mutex.h"
 
 namespace vectron::index {
@@ -18,9 +19,11 @@ using PagePtr = std::shared_ptr<const std::string>;
 
 // Keeps the immutable pages of all indexes of a process within one budget, and evicts the least
 // recently used. An evicted page stays valid for those who hold it. Thread-safe.
-class PageCache {
+class PageCache final : public CacheBudget::Cache {
  public:
-  explicit PageCache(size_t bytes_max) : partition_bytes_max_(bytes_max / kPartitionCount) {}
+  // With a `budget`, which must outlive the cache, it also takes no more than that can spare.
+  explicit PageCache(size_t bytes_max, CacheBudget* budget = nullptr);
+  ~PageCache();
 
   // A page is identified by its owner, and by a number that the owner chooses.
   using Key = std::pair<uint64_t, uint64_t>;
@@ -31,6 +34,7 @@ class PageCache {
   void Insert(const Key& key, PagePtr page);
   void Erase(const Key& key);
   void Clear();
+  uint64_t Release(uint64_t bytes) override;
 
   size_t memory_bytes() const;
 
@@ -40,8 +44,6 @@ class PageCache {
 
   using Pages = std::list<std::pair<Key, PagePtr>>;
   struct alignas(64) Partition {
-    void Erase(const Key& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex);
-
     mutable Mutex mutex;
     Pages pages ABSL_GUARDED_BY(mutex);  // Most recently used first.
     absl::flat_hash_map<Key, Pages::iterator> positions ABSL_GUARDED_BY(mutex);
@@ -52,7 +54,11 @@ class PageCache {
     return partitions_[(key.first + key.second) % kPartitionCount];
   }
 
+  // Returns the bytes freed.
+  size_t Erase(Partition& partition, Key key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(partition.mutex);
+
   const size_t partition_bytes_max_;
+  CacheBudget* const budget_;
   std::array<Partition, kPartitionCount> partitions_;
 };
 

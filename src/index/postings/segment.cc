@@ -1,13 +1,8 @@
 #include "index/postings/segment.h"
 
-#include <fcntl.h>
 #include <fmt/format.h>
-#include <sys/stat.h>
-#include <unistd.h>
 #include <xxhash.h>
 
-#include <cerrno>
-#include <system_error>
 #include <utility>
 
 #include "base/atomic_file.h"
@@ -24,46 +19,14 @@ constexpr uint32_t kSegmentFormat = 1;
 constexpr size_t kPageBytes = 8 << 10;
 constexpr size_t kWriteBytes = 256 << 10;
 
-Status ReadError(const std::string& path) {
-  const int error = errno;
-  const bool is_transient = error == EMFILE || error == ENFILE || error == ENOMEM;
-  return MakeError(is_transient ? Reason::kOverloaded : Reason::kCorruption,
-                   fmt::format("cannot read {}: {}", path, std::generic_category().message(error)));
-}
-
-StatusOr<std::string> ReadRange(const std::string& path, uint64_t offset, size_t size_bytes) {
-  const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  if (fd < 0) return ReadError(path);
-  std::string bytes(size_bytes, '\0');
-  Status status;
-  for (size_t done = 0; done < size_bytes && status.ok();) {
-    const ssize_t count =
-        pread(fd, bytes.data() + done, size_bytes - done, static_cast<off_t>(offset + done));
-    if (count > 0) done += static_cast<size_t>(count);
-    if (count == 0) status = Corruption(path + " is truncated");
-    if (count < 0 && errno != EINTR) status = ReadError(path);
-  }
-  close(fd);
-  if (!status.ok()) return status;
-  return bytes;
-}
-
 }  // namespace
 
 StatusOr<SegmentPtr> Segment::Open(IndexFilePtr file, std::shared_ptr<PageCache> cache) {
-  const std::string& path = file->path();
-  struct stat info {};
-  if (stat(path.c_str(), &info) != 0) return ReadError(path);
-  if (std::cmp_less(info.st_size, sizeof(uint64_t))) return Corruption(path + " is truncated");
-  const uint64_t end = static_cast<uint64_t>(info.st_size) - sizeof(uint64_t);
-  VECTRON_ASSIGN_OR_RETURN(const std::string footer, ReadRange(path, end, sizeof(uint64_t)));
-  const auto offset = LoadUnaligned<uint64_t>(footer.data());
-  if (offset > end) return Corruption(path + " has an invalid footer");
-  VECTRON_ASSIGN_OR_RETURN(const std::string wrapped, ReadRange(path, offset, end - offset));
-  VECTRON_ASSIGN_OR_RETURN(const std::string_view directory,
-                           VerifyChecksumAndUnwrap(kSegmentMagic, kSegmentFormat, wrapped, path));
+  VECTRON_ASSIGN_OR_RETURN(const IndexFileReader::Directory directory,
+                           IndexFileReader(*file).ReadDirectory(kSegmentMagic, kSegmentFormat));
   const std::shared_ptr<Segment> segment(new Segment());
-  if (!segment->DecodeDirectory(directory)) return Corruption(path + " has an invalid directory");
+  if (!segment->DecodeDirectory(directory.bytes))
+    return Corruption(file->path() + " has an invalid directory");
   segment->file_ = std::move(file);
   segment->cache_ = std::move(cache);
   segment->CountBytes();
@@ -132,7 +95,7 @@ void Segment::CountBytes() {
 
 StatusOr<PagePtr> Segment::ReadPage(size_t number) const {
   const Page& page = pages_[number];
-  StatusOr<std::string> bytes = ReadRange(file_->path(), page.offset, page.size_bytes);
+  StatusOr<std::string> bytes = IndexFileReader(*file_).Read(page.offset, page.size_bytes);
   if (bytes.ok() && XXH3_64bits(bytes->data(), bytes->size()) != page.checksum) {
     bytes = Corruption(
         fmt::format("{}: checksum mismatch in the page at byte {}", file_->path(), page.offset));

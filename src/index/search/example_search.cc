@@ -89,110 +89,142 @@ class ScoredOrder {
   const SearchOptions& options_;
 };
 
-class ExampleSearch {
+class GraphExampleIndex final : public ExampleIndex {
  public:
-  ExampleSearch(const VectorIndex& index, const ExampleQuery& query, const SearchOptions& options)
-      : index_(index), query_(query), options_(options) {}
+  // If `exact` is not null, this one ranks by low-bit codes.
+  GraphExampleIndex(const VectorIndex& index, const SearchOptions& options,
+                    const ExampleIndex* exact)
+      : index_(index), options_(options), exact_(exact) {}
 
-  StatusOr<std::vector<ScoredHit>> Run() {
-    const IndexStats stats = index_.Stats();
-    const uint64_t matches =
-        std::min(options_.filter_count.value_or(stats.live_count), stats.live_count);
-    if (matches == 0) return std::vector<ScoredHit>();
-    const bool is_scan = options_.exact || IsSmallEnoughToScan(matches, index_.options(), options_);
-    if (is_scan) {
-      // Allow for vectors that were added after the count was read.
-      constexpr uint64_t kCountSlack = 1'024;
-      const auto count_max =
-          static_cast<uint32_t>(std::min(stats.live_count + kCountSlack, kSlotsMax));
-      VECTRON_RETURN_IF_ERROR(Score(options_, count_max));
-    } else {
-      VECTRON_RETURN_IF_ERROR(SearchNearExamples(stats.slot_count));
-      if (query_.HasTargetAndContextPairs()) VECTRON_RETURN_IF_ERROR(SearchNearTarget());
-      VECTRON_RETURN_IF_ERROR(SearchNearBest());
-    }
-    if (uses_estimates_) VECTRON_RETURN_IF_ERROR(RescoreBest());
-    SearchTrace::SetPlan(is_scan ? "scan" : "hnsw_from_examples");
-    return order_.Best(std::move(scored_));
+  Metric metric() const override { return index_.options().metric; }
+  const char* plan() const override { return "hnsw_from_examples"; }
+  bool ShouldScan() const override {
+    const uint64_t count = std::min(options_.filter_count.value_or(UINT64_MAX), stats_.live_count);
+    return count == 0 || IsSmallEnoughToScan(count, index_.options(), options_);
+  }
+  const ExampleIndex* exact() const override { return exact_; }
+
+  StatusOr<std::vector<Hit>> Search(std::span<const float> query,
+                                    const SearchOptions& options) const override {
+    SearchOptions changed = options;
+    if (exact_ != nullptr) changed.rescore = false;
+    return index_.Search(query, changed);
   }
 
- private:
-  // Scores up to `count_max` vectors that pass the filter and appends them to scored_.
-  Status Score(SearchOptions filtered_options, uint32_t count_max) {
-    filtered_options.exact = !uses_estimates_;
-    if (uses_estimates_) {
-      filtered_options.filter_plan = FilterPlan::kScan;
-      filtered_options.rescore = false;
+  Status Compare(std::span<const std::span<const float>> examples, const std::vector<Hit>* points,
+                 DistancesVisitor visit) const override {
+    // Allow for vectors that were added after the count was read.
+    constexpr uint64_t kCountSlack = 1'024;
+    SearchOptions all = options_;
+    all.exact = exact_ == nullptr;
+    if (exact_ != nullptr) all.filter_plan = FilterPlan::kScan;
+    all.k = static_cast<uint32_t>(std::min(stats_.live_count + kCountSlack, kSlotsMax));
+    all.after.reset();
+    all.label_less = nullptr;
+    Roaring slots;
+    if (points != nullptr) {
+      for (const Hit& point : *points) slots.add(point.slot);
+      all.filter = nullptr;
+      all.filter_slots = &slots.roaring;
+      all.filter_count = all.k = static_cast<uint32_t>(points->size());
     }
-    filtered_options.k = count_max;
-    filtered_options.after.reset();
-    filtered_options.label_less = nullptr;
-    const size_t example_count = query_.vectors().size();
     absl::flat_hash_map<Slot, size_t> index_of_slot;
-    std::vector<ScoredCandidate> found;
-    std::vector<float> distances;         // `example_count` distances per candidate.
+    std::vector<Hit> found;
+    std::vector<float> distances;         // One for each example, per candidate.
     std::vector<size_t> distance_counts;  // Number of distances computed per candidate.
     MemoryCharge memory;
-    for (size_t i = 0; i < example_count; ++i) {
-      VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> hits,
-                               index_.Search(query_.vectors()[i], filtered_options));
+    for (size_t i = 0; i < examples.size(); ++i) {
+      VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> hits, Search(examples[i], all));
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
       if (i == 0) {
         VECTRON_RETURN_IF_ERROR(
-            memory.Add(hits.size() * (kCandidateBytes + example_count * sizeof(float))));
-        distances.resize(hits.size() * example_count);
+            memory.Add(hits.size() * (kCandidateBytes + examples.size() * sizeof(float))));
+        found = hits;
+        distances.resize(hits.size() * examples.size());
+        distance_counts.resize(hits.size());
+        for (size_t j = 0; j < hits.size(); ++j) index_of_slot.emplace(hits[j].slot, j);
       }
       for (const Hit& hit : hits) {
-        if (i == 0) {
-          index_of_slot.emplace(hit.slot, found.size());
-          found.push_back({hit.slot, hit.label});
-          distance_counts.push_back(0);
-        }
         const auto it = index_of_slot.find(hit.slot);
         // Skip vectors that were added or replaced since the first search.
         if (it == index_of_slot.end() || found[it->second].label != hit.label) continue;
-        distances[it->second * example_count + i] = hit.distance;
+        distances[it->second * examples.size() + i] = hit.distance;
         ++distance_counts[it->second];
       }
     }
-    const Metric metric = index_.options().metric;
     for (size_t i = 0; i < found.size(); ++i) {
-      if (distance_counts[i] != example_count) continue;
-      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(example_count * work::kStep));
-      found[i].score =
-          query_.Score(metric, std::span(distances).subspan(i * example_count, example_count));
-      scored_.push_back(found[i]);
+      if (distance_counts[i] != examples.size()) continue;
+      VECTRON_RETURN_IF_ERROR(
+          visit(found[i], std::span(distances).subspan(i * examples.size(), examples.size())));
     }
     return OkStatus();
   }
 
+  std::optional<std::vector<float>> VectorOf(const Hit& point) const override {
+    StatusOr<std::vector<float>> vector = index_.GetVector(point.slot);
+    return vector.ok() ? std::optional(*std::move(vector)) : std::nullopt;
+  }
+  std::optional<std::vector<float>> RandomVector(Random& random) const override {
+    return VectorOf({static_cast<Slot>(random.Below(stats_.slot_count))});
+  }
+
+ private:
+  const VectorIndex& index_;
+  const SearchOptions& options_;
+  const ExampleIndex* const exact_;
+  const IndexStats stats_ = index_.Stats();
+};
+
+class ExampleSearch {
+ public:
+  ExampleSearch(const ExampleIndex& index, const ExampleQuery& query, const SearchOptions& options)
+      : index_(index), query_(query), options_(options) {}
+
+  StatusOr<std::vector<ScoredHit>> Run() {
+    const bool is_scan = options_.exact || index_.ShouldScan();
+    if (is_scan) {
+      VECTRON_RETURN_IF_ERROR(Score(index_, nullptr));
+    } else {
+      VECTRON_RETURN_IF_ERROR(SearchNearExamples());
+      if (query_.HasTargetAndContextPairs()) VECTRON_RETURN_IF_ERROR(SearchNearTarget());
+      VECTRON_RETURN_IF_ERROR(SearchNearBest());
+    }
+    if (index_.exact() != nullptr) VECTRON_RETURN_IF_ERROR(RescoreBest());
+    SearchTrace::SetPlan(is_scan ? "scan" : index_.plan());
+    return order_.Best(std::move(scored_));
+  }
+
+ private:
+  // Appends `points`, or all points if it is null, to scored_.
+  Status Score(const ExampleIndex& index, const std::vector<Hit>* points) {
+    if (points != nullptr && points->empty()) return OkStatus();
+    const auto score = [&](const Hit& point, std::span<const float> distances) {
+      constexpr size_t kChargedAtOnce = 256;
+      if (scored_.size() % kChargedAtOnce == 0)
+        VECTRON_RETURN_IF_ERROR(memory_.Add(kChargedAtOnce * 2 * sizeof(ScoredCandidate)));
+      scored_.push_back({point.slot, point.label, query_.Score(index.metric(), distances)});
+      return ChargeWorkOrFail(distances.size() * work::kStep);
+    };
+    return index.Compare(query_.vectors(), points, score);
+  }
+
   // Finds the `count` nearest neighbors of `vector`, and adds the unseen ones to `candidates`.
   // Returns the distance of the farthest neighbor, or infinity if fewer than `count` were found.
-  StatusOr<float> SearchNear(std::span<const float> vector, uint32_t count, Roaring* candidates) {
+  StatusOr<float> SearchNear(std::span<const float> vector, uint32_t count,
+                             std::vector<Hit>* candidates) {
     SearchOptions nearby_options = options_;
     nearby_options.k = count;
     nearby_options.ef = std::max(options_.ef, nearby_options.k);
-    if (uses_estimates_) nearby_options.rescore = false;
     nearby_options.after.reset();
     nearby_options.label_less = nullptr;
     VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> hits, index_.Search(vector, nearby_options));
     for (const Hit& hit : hits) {
-      if (seen_.insert(hit.slot).second) candidates->add(hit.slot);
+      if (seen_.insert(hit.label).second) candidates->push_back(hit);
     }
     return hits.size() < count ? std::numeric_limits<float>::infinity() : hits.back().distance;
   }
 
   uint32_t NeighborCount() const { return std::max(options_.k, kNeighborCountMin); }
-
-  Status ScoreCandidates(const Roaring& candidates) {
-    if (candidates.isEmpty()) return OkStatus();
-    VECTRON_RETURN_IF_ERROR(memory_.Add(candidates.cardinality() * 2 * sizeof(ScoredCandidate)));
-    SearchOptions filtered_options = options_;
-    filtered_options.filter = nullptr;
-    filtered_options.filter_slots = &candidates.roaring;
-    filtered_options.filter_count = candidates.cardinality();
-    return Score(std::move(filtered_options), static_cast<uint32_t>(candidates.cardinality()));
-  }
 
   // Replaces scored_ with the exact scores of its best candidates.
   Status RescoreBest() {
@@ -200,39 +232,37 @@ class ExampleSearch {
     const size_t count = std::min(scored_.size(), options_.ef + kRescoredPerHit * options_.k);
     std::nth_element(scored_.begin(), scored_.begin() + static_cast<ptrdiff_t>(count),
                      scored_.end(), order_);
-    Roaring best;
-    for (size_t i = 0; i < count; ++i) best.add(scored_[i].slot);
+    std::vector<Hit> best;
+    for (size_t i = 0; i < count; ++i) best.push_back({scored_[i].slot, 0, scored_[i].label});
     scored_.clear();
-    uses_estimates_ = false;
-    return ScoreCandidates(best);
+    return Score(*index_.exact(), &best);
   }
 
-  Status SearchNearExamples(uint64_t slot_count) {
-    Roaring candidates;
+  Status SearchNearExamples() {
+    std::vector<Hit> candidates;
     for (const std::span<const float> vector : query_.vectors()) {
       VECTRON_RETURN_IF_ERROR(SearchNear(vector, NeighborCount(), &candidates).status());
     }
-    for (const std::vector<float>& vector : query_.MakeProbeVectors(index_.options().metric)) {
+    for (const std::vector<float>& vector : query_.MakeProbeVectors(index_.metric())) {
       VECTRON_RETURN_IF_ERROR(SearchNear(vector, NeighborCount(), &candidates).status());
     }
-    Random random(slot_count);
+    Random random(kRandomSeeds);
     for (int i = 0; i < kRandomSeeds; ++i) {
-      const auto vector = index_.GetVector(static_cast<Slot>(random.Below(slot_count)));
-      if (vector.ok())
+      if (const auto vector = index_.RandomVector(random))
         VECTRON_RETURN_IF_ERROR(SearchNear(*vector, NeighborCount(), &candidates).status());
     }
-    return ScoreCandidates(candidates);
+    return Score(index_, &candidates);
   }
 
   // Searches near the target with increasing k, until more distant points cannot be in the top k.
   Status SearchNearTarget() {
-    const Metric metric = index_.options().metric;
+    const Metric metric = index_.metric();
     for (uint32_t k = NeighborCount() * kTargetSearchKGrowth; k <= kTargetSearchKMax;
          k *= kTargetSearchKGrowth) {
-      Roaring candidates;
+      std::vector<Hit> candidates;
       VECTRON_ASSIGN_OR_RETURN(const float farthest,
                                SearchNear(query_.vectors()[0], k, &candidates));
-      VECTRON_RETURN_IF_ERROR(ScoreCandidates(candidates));
+      VECTRON_RETURN_IF_ERROR(Score(index_, &candidates));
       const float score_bound = query_.ScoreUpperBound(metric, farthest);
       const auto count =
           std::count_if(scored_.begin(), scored_.end(), [&](const ScoredCandidate& hit) {
@@ -245,37 +275,33 @@ class ExampleSearch {
 
   // Repeatedly searches near the best candidates so far, until all of them have been used as seeds.
   Status SearchNearBest() {
-    absl::flat_hash_set<Slot> expanded;  // Slots that were already used as seeds.
+    absl::flat_hash_set<uint64_t> expanded;  // Labels that were already used as seeds.
     for (int round = 0; round < kRoundsMax; ++round) {
       const size_t best_count =
           std::min(scored_.size(), std::clamp<size_t>(options_.k, kSeedPoolMin, kSeedPoolMax));
       std::partial_sort(scored_.begin(), scored_.begin() + static_cast<ptrdiff_t>(best_count),
                         scored_.end(), order_);
-      Roaring candidates;
+      std::vector<Hit> candidates;
       size_t count = 0;
       for (size_t i = 0; i < best_count && count < kSeedsPerRound; ++i) {
-        if (!expanded.insert(scored_[i].slot).second) continue;
-        const auto vector = index_.GetVector(scored_[i].slot);
-        if (!vector.ok()) continue;  // Deleted concurrently.
+        if (!expanded.insert(scored_[i].label).second) continue;
+        const auto vector = index_.VectorOf({scored_[i].slot, 0, scored_[i].label});
+        if (!vector.has_value()) continue;
         VECTRON_RETURN_IF_ERROR(SearchNear(*vector, NeighborCount(), &candidates).status());
         ++count;
       }
       if (count == 0) return OkStatus();
-      VECTRON_RETURN_IF_ERROR(ScoreCandidates(candidates));
+      VECTRON_RETURN_IF_ERROR(Score(index_, &candidates));
     }
     return OkStatus();
   }
 
-  const VectorIndex& index_;
+  const ExampleIndex& index_;
   const ExampleQuery& query_;
   const SearchOptions& options_;
   const ScoredOrder order_{options_};
-  // If exact scores take disk reads, candidates are found and ranked with low-bit codes first. A
-  // cursor needs exact scores.
-  bool uses_estimates_ = !index_.HasVectorsInMemory() && IsLowBit(index_.options().quantization) &&
-                         !options_.exact && !options_.ignore_codes && !options_.after.has_value();
   std::vector<ScoredCandidate> scored_;
-  absl::flat_hash_set<Slot> seen_;
+  absl::flat_hash_set<uint64_t> seen_;  // Labels.
   MemoryCharge memory_;  // Counts the memory of scored_ and seen_ against the memory limit.
 };
 
@@ -397,10 +423,23 @@ float ExampleQuery::Score(Metric metric, std::span<const float> distances) const
   return score;
 }
 
-StatusOr<std::vector<ScoredHit>> SearchByExamples(const VectorIndex& index,
+StatusOr<std::vector<ScoredHit>> SearchByExamples(const ExampleIndex& index,
                                                   const ExampleQuery& query,
                                                   const SearchOptions& options) {
   return ExampleSearch(index, query, options).Run();
+}
+
+StatusOr<std::vector<ScoredHit>> SearchByExamples(const VectorIndex& index,
+                                                  const ExampleQuery& query,
+                                                  const SearchOptions& options) {
+  const GraphExampleIndex exact(index, options, nullptr);
+  // If exact scores take disk reads, candidates are found and ranked with low-bit codes first. A
+  // cursor needs exact scores.
+  if (index.HasVectorsInMemory() || !IsLowBit(index.options().quantization) || options.exact ||
+      options.ignore_codes || options.after.has_value()) {
+    return SearchByExamples(exact, query, options);
+  }
+  return SearchByExamples(GraphExampleIndex(index, options, &exact), query, options);
 }
 
 namespace {

@@ -2,9 +2,11 @@
 
 #include <absl/functional/function_ref.h>
 
+#include <optional>
 #include <span>
 #include <vector>
 
+#include "base/random.h"
 #include "index/multi/multi_index.h"
 #include "index/postings/number_set.h"
 #include "index/vector_index.h"
@@ -46,6 +48,33 @@ struct ScoredHit {
   float score = 0;
 };
 
+// What a search by examples needs of an index of dense vectors. It sees only the points that pass
+// the search's filter. A point is identified by the slot and the label of a Hit.
+class ExampleIndex {
+ public:
+  using DistancesVisitor = absl::FunctionRef<Status(const Hit&, std::span<const float>)>;
+
+  virtual Metric metric() const = 0;
+  virtual const char* plan() const = 0;  // See SearchTrace.
+  virtual bool ShouldScan() const = 0;   // Whether there are so few points that all are scored.
+
+  // Like VectorIndex::Search, but the distances may be estimates.
+  virtual StatusOr<std::vector<Hit>> Search(std::span<const float> query,
+                                            const SearchOptions& options) const = 0;
+  // Visits each of `points`, or all points if it is null, with its distance to each example.
+  virtual Status Compare(std::span<const std::span<const float>> examples,
+                         const std::vector<Hit>* points, DistancesVisitor visit) const = 0;
+  // If Compare gives estimates, returns the same index with exact distances, and otherwise null.
+  virtual const ExampleIndex* exact() const { return nullptr; }
+
+  // These return nullopt if the point has been deleted.
+  virtual std::optional<std::vector<float>> VectorOf(const Hit& point) const = 0;
+  virtual std::optional<std::vector<float>> RandomVector(Random& random) const = 0;
+
+ protected:
+  ~ExampleIndex() = default;
+};
+
 // Returns up to k hits with the best scores under `query`, best first and with unique labels. Ties
 // are broken by options.label_less.
 //
@@ -53,6 +82,9 @@ struct ScoredHit {
 // searches near the examples and along the direction from the negative to the positive examples.
 // The neighbors of the best candidates are then searched until no new candidates appear. All scores
 // are exact. Returns the same errors as VectorIndex::Search.
+StatusOr<std::vector<ScoredHit>> SearchByExamples(const ExampleIndex& index,
+                                                  const ExampleQuery& query,
+                                                  const SearchOptions& options);
 StatusOr<std::vector<ScoredHit>> SearchByExamples(const VectorIndex& index,
                                                   const ExampleQuery& query,
                                                   const SearchOptions& options);

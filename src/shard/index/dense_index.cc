@@ -268,13 +268,13 @@ uint64_t DenseIndex::memory_bytes() const {
   return is_loaded_ ? vectors_->Stats().memory_bytes + slots_.memory_bytes() : 0;
 }
 
-uint64_t DenseIndex::EstimateMemoryBytes(uint64_t count) const {
+uint64_t EstimateGraphBytes(const VectorConfig& config, uint64_t count) {
   // Per vector: its code or else its components, the links of layer 0, and 40 bytes for the rest.
   const uint64_t code_bytes =
-      index::CodeBytes(config_.quantization, config_.metric, config_.dimension);
-  const uint64_t component_bytes = config_.on_disk ? 1 : index::ComponentBytes(config_.datatype);
-  return count * ((code_bytes > 0 ? code_bytes : config_.dimension * component_bytes) +
-                  2 * config_.index.m() * sizeof(Slot) + 40);
+      index::CodeBytes(config.quantization, config.metric, config.dimension);
+  const uint64_t component_bytes = config.on_disk ? 1 : index::ComponentBytes(config.datatype);
+  return count * ((code_bytes > 0 ? code_bytes : config.dimension * component_bytes) +
+                  2 * config.index.m() * sizeof(Slot) + 40);
 }
 
 }  // namespace vectron::shard

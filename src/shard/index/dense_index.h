@@ -14,7 +14,7 @@
 
 namespace vectron::shard {
 
-// The index of a dense or multivector field. The label of a slot is its point's number.
+// The graph of a dense field, or the index of a multivector field. A slot's label is its number.
 //
 // A write that keeps the vector only relabels its slot, so the graph stays as it is. The same holds
 // when the index catches up: a slot whose number has died since the checkpoint is *orphaned*, and a
@@ -38,8 +38,6 @@ class DenseIndex final : public Index {
   uint64_t disk_bytes() const override { return file_bytes_; }
 
   const VectorConfig& config() const { return config_; }  // See IndexDefinition::field.
-  // Returns the memory that an index of `count` vectors will require.
-  uint64_t EstimateMemoryBytes(uint64_t count) const;
   // Whether the disk has space for the next checkpoint only if the last one is deleted first.
   bool NeedsSpaceOfCheckpoint(uint64_t free_bytes) const;
   void ForgetCheckpoint();
@@ -80,5 +78,8 @@ class DenseIndex final : public Index {
   SavedIndex saved_ ABSL_GUARDED_BY(mutex_);
   std::atomic<uint64_t> file_bytes_{0};
 };
+
+// Returns the memory that a DenseIndex of `count` vectors will require.
+uint64_t EstimateGraphBytes(const VectorConfig& config, uint64_t count);
 
 }  // namespace vectron::shard

@@ -8,6 +8,7 @@
 
 #include "base/error.h"
 #include "base/mutex.h"
+#include "index/ivf/ivf_search.h"
 #include "index/postings/postings.h"
 #include "model/payload/predicate.h"
 #include "shard/index/index_definition.h"
@@ -81,6 +82,8 @@ class Index {
 
   const IndexDefinition& definition() const { return definition_; }
   const std::string& key() const { return key_; }
+  bool is_graph() const { return definition_.kind() == IndexDefinition::DENSE; }  // A DenseIndex.
+  bool is_ivf() const { return definition_.kind() == IndexDefinition::IVF; }
 
   // --- For the writer ---
 
@@ -97,10 +100,20 @@ class Index {
 
   // Null unless this is a postings index.
   virtual index::PostingsPtr postings() const { return nullptr; }
+  // Null unless this is an IVF index that is loaded.
+  virtual index::IvfStatePtr ivf() const { return nullptr; }
   // Returns the error if a read of one of its files has failed. The index must then be replaced.
   virtual Status damage() const { return OkStatus(); }
+  // Likewise, if the upkeep could not read the store.
+  virtual Status failure() const { return OkStatus(); }
   // Returns an index that has this one's intact files, and is yet to be loaded.
   virtual std::shared_ptr<Index> Restart() const = 0;
+
+  // The *upkeep* is work that writes leave behind, such as merging. HasUpkeep is cheap, and need
+  // not notice dead numbers. DoUpkeep does one step, which may take seconds and overlap with any
+  // other call, and returns whether there was any work.
+  virtual bool HasUpkeep() const { return false; }
+  virtual StatusOr<bool> DoUpkeep(const LiveNumbers&) { return false; }
 
   virtual bool IsSaveDue(SaveRule rule) = 0;
   // Writes files for saved() to list. Calls must not overlap. `live` is from before the call.

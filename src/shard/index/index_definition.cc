@@ -40,8 +40,15 @@ IndexDefinition FieldIndex(const Schema& schema, size_t field_number,
   space.metric = config.metric;
   space.kind = config.kind;
   space.datatype = config.datatype;
-  EncodeVectorConfig(WithIndexSettings(space, settings != nullptr ? *settings : config),
-                     definition.mutable_field());
+  const VectorConfig graph = WithIndexSettings(space, settings != nullptr ? *settings : config);
+  if (UsesIvf(graph)) {
+    definition.set_kind(IndexDefinition::IVF);
+    space.index.set_kind(model::IndexSettings::KIND_IVF);
+  } else {
+    space = graph;
+    space.index.clear_kind();  // Pinning a graph does not rebuild it.
+  }
+  EncodeVectorConfig(space, definition.mutable_field());
   return definition;
 }
 
@@ -60,7 +67,9 @@ bool IsValidDefinition(const IndexDefinition& definition, const Schema& schema) 
 std::string Describe(const IndexDefinition& definition) {
   if (definition.kind() == IndexDefinition::POINTS) return "the index of tenants";
   if (definition.path().empty())
-    return fmt::format("the index of vector field {}", definition.field_number());
+    return fmt::format("the {}index of vector field {}",
+                       definition.kind() == IndexDefinition::IVF ? "IVF " : "",
+                       definition.field_number());
   return fmt::format("the {} index of '{}'",
                      definition.kind() == IndexDefinition::TEXT ? "text" : "payload",
                      definition.path());

@@ -8,6 +8,7 @@
 
 #include "base/logging.h"
 #include "shard/index/dense_index.h"
+#include "shard/index/ivf_index.h"
 #include "shard/index/postings_index.h"
 
 namespace vectron::shard {
@@ -20,7 +21,8 @@ constexpr size_t kAutomaticPerTenantMax = 8;
 constexpr int64_t kUnusedDaysMax = 14;
 constexpr std::chrono::seconds kRetryDelay{5};
 
-std::vector<IndexDefinition> DefinitionsOf(const DeclaredIndexes& declared, const Schema& schema) {
+std::vector<IndexDefinition> DefinitionsOf(const DeclaredIndexes& declared, const Schema& schema,
+ const KindChoices& choices = {}) {
   std::vector<IndexDefinition> definitions;
   if (declared.is_multitenant) definitions.push_back(PointsIndex());
   for (const auto& [name, index] : declared.payload) {
@@ -32,8 +34,13 @@ std::vector<IndexDefinition> DefinitionsOf(const DeclaredIndexes& declared, cons
   for (size_t field_number = 0; field_number < schema.size(); ++field_number) {
     const VectorConfig& current = schema.vector(field_number);
     const VectorConfig* const desired = FindVectorField(declared.vectors, current.name);
-    if (desired != nullptr && IsSameVectorSpace(current, *desired))
-      definitions.push_back(FieldIndex(schema, field_number, desired));
+    if (desired == nullptr || !IsSameVectorSpace(current, *desired)) continue;
+    VectorConfig settings = *desired;
+    if (settings.index.kind() == model::IndexSettings::KIND_AUTO) {
+      const auto choice = choices.find(field_number);
+      settings.index.set_kind(choice != choices.end() ? choice->second : current.index.kind());
+    }
+    definitions.push_back(FieldIndex(schema, field_number, &settings));
   }
   return definitions;
 }
@@ -58,6 +65,11 @@ Status IndexSet::Open(const Schema& schema, Number end) {
   }
   MutexLock lock(mutex_);
   schema_ = schema;
+  for (const Member& member : members) {
+    // A move to an IVF index goes on where it was interrupted.
+    if (member.index->is_ivf())
+      choices_[member.index->definition().field_number()] = model::IndexSettings::KIND_IVF;
+  }
   SetMembers(std::move(members));
   Reconcile();
   return OkStatus();
@@ -66,6 +78,8 @@ Status IndexSet::Open(const Schema& schema, Number end) {
 IndexPtr IndexSet::MakeIndex(const SavedIndex& saved) const {
   if (saved.definition.kind() == IndexDefinition::DENSE)
     return std::make_shared<DenseIndex>(context_, saved);
+  if (saved.definition.kind() == IndexDefinition::IVF)
+    return std::make_shared<IvfIndex>(context_, saved);
   return std::make_shared<PostingsIndex>(context_, saved);
 }
 
@@ -83,7 +97,11 @@ void IndexSet::SetMembers(std::vector<Member> members) {
 void IndexSet::SetSchema(const Schema& schema) {
   const Members previous = members();  // Dropped indexes are destroyed after the lock is released.
   MutexLock lock(mutex_);
-  schema_ = schema;
+  const Schema before = std::exchange(schema_, schema);
+  std::erase_if(choices_, [&](const auto& choice) {
+    return !before.HasSameFieldAt(schema, choice.first) ||
+           UsesIvf(before.vector(choice.first)) != UsesIvf(schema.vector(choice.first));
+  });
   Reconcile();
 }
 
@@ -91,6 +109,21 @@ void IndexSet::Declare(const DeclaredIndexes& declared) {
   const Members previous = members();
   MutexLock lock(mutex_);
   if (std::exchange(declared_, declared) != declared) Reconcile();
+}
+
+VectorConfig IndexSet::SettingsOf(const Schema& schema, size_t field_number) const {
+  const VectorConfig& current = schema.vector(field_number);
+  MutexLock lock(mutex_);
+  const VectorConfig* const desired = FindVectorField(
+      declared_.has_value() ? declared_->vectors : context_->options.descriptor.vectors,
+      current.name);
+  return desired != nullptr && IsSameVectorSpace(current, *desired) ? *desired : current;
+}
+
+void IndexSet::Choose(size_t field_number, model::IndexSettings::Kind kind) {
+  const Members previous = members();
+  MutexLock lock(mutex_);
+  if (std::exchange(choices_[field_number], kind) != kind) Reconcile();
 }
 
 void IndexSet::Reconcile() {
@@ -109,7 +142,7 @@ void IndexSet::Reconcile() {
     next[member.index->key()] = member;
   };
   if (declared_.has_value()) {
-    for (const IndexDefinition& definition : DefinitionsOf(*declared_, schema_))
+    for (const IndexDefinition& definition : DefinitionsOf(*declared_, schema_, choices_))
       want(definition, Role::kDeclared);
   }
   for (size_t field_number = 0; field_number < schema_.size(); ++field_number)

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -12,6 +13,8 @@
 #include "shard/index/index.h"
 
 namespace vectron::shard {
+
+using KindChoices = std::map<size_t, model::IndexSettings::Kind>;  // By field number.
 
 // Decides which indexes a shard has, and passes points to them. Thread-safe. No call reads or
 // writes much, unless it says so.
@@ -42,6 +45,11 @@ class IndexSet {
   void SetSchema(const Schema& schema);
   // Until the first call, the indexes in the manifest count as declared.
   void Declare(const DeclaredIndexes& declared);
+  // Returns the settings that the user has given a vector field of `schema`, as far as they are known.
+  VectorConfig SettingsOf(const Schema& schema, size_t field_number) const;
+  // Declares this kind of index for a field, unless or until its settings pin one. Without a
+  // choice, it keeps the kind that serves it.
+  void Choose(size_t field_number, model::IndexSettings::Kind kind);
   // Returns the index with this definition, which it adds if necessary, or null if there are too
   // many automatic ones, in all or for `tenant`.
   IndexPtr Request(const IndexDefinition& definition, std::string_view tenant);
@@ -79,6 +87,7 @@ class IndexSet {
   mutable Mutex mutex_;
   Schema schema_ ABSL_GUARDED_BY(mutex_);
   std::optional<DeclaredIndexes> declared_ ABSL_GUARDED_BY(mutex_);
+  KindChoices choices_ ABSL_GUARDED_BY(mutex_);
   Members members_ ABSL_GUARDED_BY(mutex_) = std::make_shared<std::vector<Member>>();
 };
 

@@ -3,25 +3,25 @@
 #include <algorithm>
 #include <array>
 
+#include "shard/index/index_choice.h"
+#include "shard/index/ivf_index.h"
+
 namespace vectron::shard {
 namespace {
-
-bool IsRebuild(const IndexSet::Member& member) {
-  return member.role == IndexSet::Role::kDeclared &&
-         member.index->definition().kind() == IndexDefinition::DENSE;
-}
 
 // Returns how many of `count` points or vectors the index lacks, or does not have in its graph.
 // That is at least one until reads use it.
 uint64_t CountRemaining(const IndexSet::Member& member, const ReadView& view, uint64_t count) {
   const ReadView::Entry* const entry = view.Find(member.index->key());
   uint64_t remaining = view.live->end() - std::min(view.live->end(), member.index->cursor.load());
-  if (member.index->definition().kind() == IndexDefinition::DENSE) {
+  if (member.index->is_graph()) {
     remaining = entry == nullptr ? count
                                  : static_cast<const DenseIndex&>(*entry->index)
                                        .vectors()
                                        .Stats()
                                        .unindexed_vector_count;
+  } else if (entry != nullptr && member.index->is_ivf()) {
+    remaining = static_cast<const IvfIndex&>(*entry->index).queued_count();
   } else if (entry != nullptr) {
     return 0;
   }
@@ -33,13 +33,13 @@ uint64_t CountRemaining(const IndexSet::Member& member, const ReadView& view, ui
 
 void ForEachDenseIndex(const ReadView& view, absl::FunctionRef<void(DenseIndex&)> visit) {
   for (const ReadView::Entry& entry : view.indexes) {
-    if (entry.postings == nullptr) visit(static_cast<DenseIndex&>(*entry.index));
+    if (entry.index->is_graph()) visit(static_cast<DenseIndex&>(*entry.index));
   }
 }
 
 void ForEachServingDenseIndex(const ReadView& view, absl::FunctionRef<void(DenseIndex&)> visit) {
   for (const ReadView::Entry* entry : view.fields) {
-    if (entry != nullptr && entry->postings == nullptr)
+    if (entry != nullptr && entry->index->is_graph())
       visit(static_cast<DenseIndex&>(*entry->index));
   }
 }
@@ -51,12 +51,14 @@ uint64_t IndexBytesOf(const ShardState& state) {
   for (const IndexSet::Member& member : *members) {
     const Index& index = *member.index;
     uint64_t expected_bytes = 0;
-    if (member.role == IndexSet::Role::kServing &&
-        index.definition().kind() == IndexDefinition::DENSE) {
+    const uint64_t count = view->state.totals.vector_counts[index.definition().field_number()];
+    if (member.role == IndexSet::Role::kServing && index.is_graph()) {
       // Even a current index has no codes until its quantizer is trained.
-      const uint64_t count = view->state.totals.vector_counts[index.definition().field_number()];
-      expected_bytes = std::max(static_cast<const DenseIndex&>(index).EstimateMemoryBytes(count),
-                                index.is_current ? 0 : index.disk_bytes());
+      expected_bytes =
+          std::max(EstimateGraphBytes(static_cast<const DenseIndex&>(index).config(), count),
+                   index.is_current ? 0 : index.disk_bytes());
+    } else if (index.is_ivf() && !index.is_current) {
+      expected_bytes = count * IvfIndex::kMemoryBytesPerVector;
     }
     bytes += std::max(index.memory_bytes(), expected_bytes);
   }
@@ -77,7 +79,7 @@ ShardStats StatsOf(const ShardState& state) {
   for (const IndexSet::Member& member : *members) {
     stats.store_bytes += member.index->disk_bytes();
     const IndexDefinition& definition = member.index->definition();
-    if (definition.kind() == IndexDefinition::DENSE ||
+    if (member.index->is_graph() || member.index->is_ivf() ||
         definition.kind() == IndexDefinition::SPARSE) {
       uint64_t& count = unindexed[definition.field_number()];
       count = std::max(

@@ -8,13 +8,13 @@
 
 namespace vectron::shard {
 
-// These visit the view's dense indexes: all, or only those that searches use.
+// These visit the view's graphs: all, or only those that searches use.
 void ForEachDenseIndex(const ReadView& view, absl::FunctionRef<void(DenseIndex&)> visit);
 void ForEachServingDenseIndex(const ReadView& view, absl::FunctionRef<void(DenseIndex&)> visit);
 
 // Returns the memory that the indexes take, or will once the serving ones are complete.
 uint64_t IndexBytesOf(const ShardState& state);
-// Returns all but the rates.
+// Returns all but the rates and `ivf_fields`.
 ShardStats StatsOf(const ShardState& state);
 // See ShardUsage::is_warm.
 bool HasAllDeclaredIndexes(const ShardState& state);

@@ -9,7 +9,7 @@
 #include "base/budget.h"
 #include "base/logging.h"
 #include "shard/index/dense_index.h"
-#include "shard/index/postings_index.h"
+#include "shard/index/index_choice.h"
 
 namespace vectron::shard {
 namespace {
@@ -26,11 +26,10 @@ constexpr uint64_t kProgressLogNumbers = 1 << 18;
 // DoIndexerWork gives other shards a turn after this long.
 constexpr std::chrono::milliseconds kIndexerSlice{200};
 constexpr std::chrono::milliseconds kClaimPollPeriod{1};
+constexpr std::chrono::seconds kCatchUpSavePeriod{10};
 // Searches switch to a rebuilt index once it has at most this many unindexed vectors. Under
 // constant writes, the number never reaches 0.
 constexpr uint64_t kSwitchBacklogMax = 1'000;
-
-bool IsDense(const Index& index) { return index.definition().kind() == IndexDefinition::DENSE; }
 
 // Passes the next points of `view` to `indexes`, which the caller has claimed.
 Status ReadStep(ShardState& state, const ReadView& view, std::vector<IndexPtr>* indexes) {
@@ -103,13 +102,13 @@ Status StepAndJoin(ShardState& state, std::vector<IndexPtr>* indexes) {
   return OkStatus();
 }
 
-// A second dense index of a field is built only while both fit in memory.
+// A second graph of a field is built only while both fit in memory.
 Status CheckMemoryFor(const ShardState& state, const Member& member) {
   const MemoryLimit* const memory = state.indexes.context().environment.memory;
-  if (memory == nullptr || member.role != Role::kDeclared || !IsDense(*member.index))
+  if (memory == nullptr || member.role != Role::kDeclared || !member.index->is_graph())
     return OkStatus();
   const auto& index = static_cast<const DenseIndex&>(*member.index);
-  const uint64_t bytes = index.EstimateMemoryBytes(
+  const uint64_t bytes = EstimateGraphBytes(index.config(),
       state.view()->state.totals.vector_counts[index.definition().field_number()]);
   return memory->CheckGrowth(bytes - std::min(bytes, index.memory_bytes()));
 }
@@ -153,10 +152,11 @@ Status CheckMayCatchUp(const ShardState& state) {
 
 // Lets a declared dense index serve its field, once it is built.
 Status SwitchIfBuilt(ShardState& state, const Member& member) {
-  if (member.role != Role::kDeclared || !IsDense(*member.index) || !member.index->is_current)
+  const Index& index = *member.index;
+  if (!IsRebuild(member) || !index.is_current) return OkStatus();
+  const auto* const graph = index.is_graph() ? static_cast<const DenseIndex*>(&index) : nullptr;
+  if (graph != nullptr && graph->vectors().Stats().unindexed_vector_count > kSwitchBacklogMax)
     return OkStatus();
-  const auto& index = static_cast<const DenseIndex&>(*member.index);
-  if (index.vectors().Stats().unindexed_vector_count > kSwitchBacklogMax) return OkStatus();
   MutexLock lock(state.apply_mutex);
   const ReadViewPtr view = state.view();
   const IndexSet::Members members = state.indexes.members();
@@ -166,10 +166,11 @@ Status SwitchIfBuilt(ShardState& state, const Member& member) {
   if (std::none_of(members->begin(), members->end(), is_same)) return OkStatus();
   ShardDescriptor descriptor = *view->store->descriptor();
   VectorConfig& config = descriptor.vectors[index.definition().field_number()];
-  config = WithIndexSettings(config, index.config());
+  if (graph != nullptr) config = WithIndexSettings(config, graph->config());
+  if (graph == nullptr) config.index.set_kind(model::IndexSettings::KIND_IVF);
   VECTRON_RETURN_IF_ERROR(state.ChangeDescriptor(std::make_shared<ShardDescriptor>(descriptor)));
-  VECTRON_LOG_INFO("shard {}: rebuilt the index of vector field \"{}\"", state.shard_id().value(),
-                   config.name);
+  VECTRON_LOG_INFO("shard {}: rebuilt the index of vector field \"{}\" as {}",
+                   state.shard_id().value(), config.name, graph != nullptr ? "hnsw" : "ivf");
   return OkStatus();
 }
 
@@ -180,21 +181,20 @@ StatusOr<bool> IndexerStep(ShardState& state) {
   const LiveNumbersPtr live = state.view()->live;
   const IndexSet::Members members = state.indexes.members();
   std::vector<Member> behind;
-  bool has_merged = false;
+  bool has_worked = false;
   for (const Member& member : *members) {
     if (!member.index->is_current && now >= member.retry_at) behind.push_back(member);
     VECTRON_RETURN_IF_ERROR(SwitchIfBuilt(state, member));
-    if (IsDense(*member.index)) continue;
-    const StatusOr<bool> merged = static_cast<PostingsIndex&>(*member.index).MergeOnce(*live);
-    if (!member.index->damage().ok()) state.indexes.Replace(member.index, OkStatus());
-    // After another error, such as a full disk, the segments stay as they are until the next try.
-    has_merged |= merged.value_or(false);
+    // After an error such as a full disk, the index stays as it is until the next try.
+    has_worked |= member.index->DoUpkeep(*live).value_or(false);
+    const Status failure = state.RecordIfCorrupt(member.index->failure());
+    if (!failure.ok() || !member.index->damage().ok()) state.indexes.Replace(member.index, failure);
   }
-  if (state.view()->members != state.indexes.members() || has_merged) {
+  if (state.view()->members != state.indexes.members() || has_worked) {
     MutexLock lock(state.apply_mutex);
     state.PublishIndexes();
   }
-  if (behind.empty()) return has_merged;
+  if (behind.empty()) return has_worked;
   VECTRON_ASSIGN_OR_RETURN(const bool has_advanced, CatchUpStep(state, std::move(behind)));
   // A read is working on them, but may give up.
   if (!has_advanced) state.indexes.context().environment.runtime->SleepFor(kClaimPollPeriod);
@@ -225,7 +225,7 @@ Status MakeSpaceForCheckpoint(ShardState& state, DenseIndex& index) {
 
 Status CatchUp(ShardState& state, std::span<const std::string> keys) {
   Runtime& runtime = *state.indexes.context().environment.runtime;
-  for (;;) {
+  for (TimePoint next_save_at = runtime.Now() + kCatchUpSavePeriod;;) {
     std::vector<Member> behind;
     {
       const IndexSet::Members members = state.indexes.members();
@@ -247,10 +247,15 @@ Status CatchUp(ShardState& state, std::span<const std::string> keys) {
     if (!has_advanced) runtime.SleepFor(kClaimPollPeriod);
     // Without this, a long catch-up on a thread of its own would leave thousands of segments.
     for (const Member& member : behind) {
-      if (!has_advanced || IsDense(*member.index)) continue;
+      if (!has_advanced || member.index->is_current) continue;
       const BudgetScope unlimited(nullptr);
-      auto& index = static_cast<PostingsIndex&>(*member.index);
-      if (!index.is_current) index.MergeOnce(*state.view()->live).IgnoreError();
+      member.index->DoUpkeep(*state.view()->live).IgnoreError();
+      // Building it can take an hour, so a restart must not begin again.
+      if (member.index->is_ivf() && runtime.Now() >= next_save_at) {
+        next_save_at = runtime.Now() + kCatchUpSavePeriod;
+        MutexLock lock(state.save_mutex);
+        SaveManifest(state).IgnoreError();
+      }
     }
   }
 }
@@ -285,7 +290,7 @@ Status SaveIndexes(ShardState& state, SaveRule rule) {
   for (const Member& member : *members) {
     Index& index = *member.index;
     if (!index.IsSaveDue(rule)) continue;
-    if (rule == SaveRule::kErase && IsDense(index))
+    if (rule == SaveRule::kErase && index.is_graph())
       status.Update(MakeSpaceForCheckpoint(state, static_cast<DenseIndex&>(index)));
     const Status saved = index.Save(rule, *live, state.apply_mutex);
     index.damage().ok() ? status.Update(saved) : state.indexes.Replace(member.index, OkStatus());

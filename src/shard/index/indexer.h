@@ -17,8 +17,8 @@ namespace vectron::shard {
 // Also fails if one of them has recently failed.
 Status CatchUp(ShardState& state, std::span<const std::string> keys);
 
-// Works for a short while on indexes that are behind, on merges, and on replacing dense indexes
-// whose settings have changed. Returns whether there is more to do at once.
+// Works for a short while on indexes that are behind, on their upkeep, and on replacing dense
+// indexes whose settings have changed. Returns whether there is more to do at once.
 bool DoIndexerWork(ShardState& state);
 
 // Replaces the indexes of `view` that are damaged, and returns whether there are any.

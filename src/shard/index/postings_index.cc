@@ -195,7 +195,7 @@ uint64_t PostingsIndex::disk_bytes() const {
   return bytes;
 }
 
-bool PostingsIndex::WantsMerge() const {
+bool PostingsIndex::HasUpkeep() const {
   MutexLock lock(mutex_);
   return ChooseBySize(MergeRule::kUseful).has_value();
 }

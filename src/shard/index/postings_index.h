@@ -29,17 +29,16 @@ class PostingsIndex final : public Index {
   index::PostingsPtr postings() const override;
   Status damage() const override { return postings()->damage(); }
   IndexPtr Restart() const override;
+  bool HasUpkeep() const override;
+  StatusOr<bool> DoUpkeep(const LiveNumbers& live) override {
+    return Merge(MergeRule::kUseful, live);
+  }
   bool IsSaveDue(SaveRule rule) override;
   Status Save(SaveRule rule, const LiveNumbers& live, Mutex& apply_mutex) override;
   SavedIndex saved() const override;
   uint64_t memory_bytes() const override;
   uint64_t disk_bytes() const override;
 
-  // Whether the sizes of the segments call for a merge. Cheap.
-  bool WantsMerge() const;
-  // Does one merge if sizes or dead numbers call for it, and returns whether it did. May take
-  // seconds, and may overlap with any other call.
-  StatusOr<bool> MergeOnce(const LiveNumbers& live) { return Merge(MergeRule::kUseful, live); }
 
  private:
   enum class MergeRule : uint8_t {

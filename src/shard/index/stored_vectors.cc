@@ -1,5 +1,6 @@
 #include "shard/index/stored_vectors.h"
 
+#include "index/components.h"
 #include "shard/store/point_numbers.h"
 #include "shard/store/record.h"
 
@@ -29,18 +30,22 @@ Status StoredVectors::Read(std::span<Request> requests) const {
   numbers.reserve(requests.size());
   for (const Request& request : requests) numbers.push_back(request.label);
   VECTRON_ASSIGN_OR_RETURN(std::vector<std::string> keys,
-                           NumberReader(store_.get()).KeysOf(numbers));
+                           NumberReader(store_.get(), snapshot_, end_).KeysOf(numbers));
   // The empty key of a dead number matches no vector.
   for (std::string& key : keys) key = VectorKey(field_number_, key);
   const std::vector<std::string_view> views(keys.begin(), keys.end());
   std::vector<storage::PinnedValue> values(keys.size());
   VECTRON_ASSIGN_OR_RETURN(const std::vector<bool> found,
-                           store_->database().MultiGet(Store::kVectors, views, values));
+                           store_->database().MultiGet(Store::kVectors, views, values, {.snapshot = snapshot_}));
   for (size_t i = 0; i < requests.size(); ++i) {
     Request& request = requests[i];
-    request.is_found = found[i] &&
-                       DecodeValues({values[i].data(), values[i].size()}, request.vector) &&
-                       index::Fingerprint(request.vector) == request.fingerprint;
+    request.is_found =
+        found[i] && DecodeValues({values[i].data(), values[i].size()}, request.vector);
+    if (request.is_found && request.fingerprint != 0) {
+      request.is_found = index::Fingerprint(request.vector) == request.fingerprint;
+    } else if (request.is_found && !index::AreFinite(request.vector)) {
+      return Corruption("a stored vector has a component that is not finite");
+    }
   }
   return OkStatus();
 }

@@ -39,6 +39,12 @@ class Explainer {
     explanation_->compared_count = trace.compared_count();
     explanation_->vector_read_count = trace.vector_read_count();
   }
+  bool is_enabled() const { return explanation_ != nullptr; }
+  // Requires is_enabled().
+  void SetIndex(uint32_t ef, std::string_view reason) {
+    explanation_->ef = ef;
+    explanation_->index_reason = reason;
+  }
   void SetPlan(const char* plan) {
     if (explanation_ != nullptr) explanation_->plan = plan;
   }

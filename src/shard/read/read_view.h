@@ -16,13 +16,15 @@
 namespace vectron::shard {
 
 // A shard as it was between two write batches. Each batch publishes a new view, and a read uses
-// only one, so it neither waits for a write nor sees part of one. Immutable, except that a dense
-// index moves on (see VectorSearch). A view keeps deleted data on disk for as long as it exists.
+// only one, so it neither waits for a write nor sees part of one. Immutable, except that a graph
+// moves on (see VectorSearch). A view keeps deleted data on disk for as long as it exists.
 struct ReadView {
   // An index that was current.
   struct Entry {
     IndexPtr index;
-    index::PostingsPtr postings;  // As of the view. Null for a dense index.
+    // As of the view. Each is null for the other kinds of index.
+    index::PostingsPtr postings;
+    index::IvfStatePtr ivf;
   };
 
   LogIndex applied() const { return state.applied(); }

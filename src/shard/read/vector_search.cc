@@ -10,6 +10,7 @@
 #include "index/postings/max_score.h"
 #include "index/postings/sparse_vector.h"
 #include "index/search/offset_pagination.h"
+#include "shard/index/stored_vectors.h"
 #include "shard/index/terms.h"
 #include "shard/read/filter_evaluator.h"
 
@@ -27,12 +28,12 @@ constexpr size_t kHitBytes = 3 * sizeof(index::Hit) + sizeof(ScoredRecord);
 // size is scanned too (index/search/search_plan.cc).
 constexpr uint64_t kExactMatchesPerEf = 32;
 
-// Returns the ef of a search on this shard.
-uint32_t EfOf(const SearchQuery& query, const ReadLimits& limits, const VectorConfig& config) {
+// Returns the ef of a search on this shard. `chosen` is the result of ReadLimits::choose_ef, or 0.
+uint32_t EfOf(const SearchQuery& query, const ReadLimits& limits, const VectorConfig& config, uint32_t chosen) {
   // A collection's ef applies to the merged result. A shard has only its share of the nearest
   // points, and a smaller graph. The exponent keeps recall level on real data (docs/adr/0028).
   constexpr double kShardExponent = -0.5;
-  uint32_t ef = query.params.ef();
+  uint32_t ef = chosen != 0 ? chosen : query.params.ef();
   if (ef == 0) {
     const double share = std::pow(limits.shard_count, kShardExponent);
     ef = static_cast<uint32_t>(
@@ -82,18 +83,25 @@ StatusOr<VectorSearch::Hits> VectorSearch::FindByVector() {
   VECTRON_ASSIGN_OR_RETURN(const uint64_t matching_count, Select(config.is_sparse()));
   if (selected_.has_value() && selected_->empty()) return Hits();
 
-  index::SearchOptions options = MakeOptions(config);
+  const DenseSearchFacts facts{entry->ivf != nullptr, matching_count,
+                               context_.view().state.totals.vector_counts[field_number_],
+                               context_.view().live->end() - 1};
+  const bool may_choose = config.kind == VectorKind::kDense && limits_.choose_ef != nullptr;
+  index::SearchOptions options = MakeOptions(config, may_choose ? limits_.choose_ef(facts) : 0);
   const auto* const dense =
-      config.is_sparse() ? nullptr : static_cast<const DenseIndex*>(entry->index.get());
+      entry->index->is_graph() ? static_cast<const DenseIndex*>(entry->index.get()) : nullptr;
+  if (!config.is_sparse() && !limits_.tenant.empty())
+    options.exact |= matching_count <= kExactMatchesPerEf * options.ef;
   if (dense != nullptr && selected_.has_value()) RestrictToSelected(*dense, &options);
   const bool is_later_page =
-      dense != nullptr && !options.exact && query_.offset > 0 && query_.offset < options.k;
+      !config.is_sparse() && !options.exact && query_.offset > 0 && query_.offset < options.k;
   MemoryCharge memory;
   const uint64_t found_max = uint64_t{options.k} * (is_later_page ? index::kPageSearchGrowth : 1);
   VECTRON_RETURN_IF_ERROR(memory.Add(std::min(found_max, matching_count) * kHitBytes));
 
   const index::SearchTrace trace;
   const auto find = [&](const index::SearchOptions& step) {
+    if (entry->ivf != nullptr) return FindInIvf(*entry->ivf, step);
     return dense != nullptr ? FindDense(*dense, step) : FindSparse(*entry->postings, step);
   };
   const auto is_before = [this](const auto& a, const auto& b) { return IsBefore(a, b); };
@@ -101,6 +109,10 @@ StatusOr<VectorSearch::Hits> VectorSearch::FindByVector() {
                                                                          options, find, is_before)
                                                     : find(options));
   explainer_.EndSearch(trace);
+  if (config.kind == VectorKind::kDense && explainer_.is_enabled()) {
+    const VectorConfig settings = context_.state().indexes.SettingsOf(schema, field_number_);
+    explainer_.SetIndex(options.ef, IndexReasonOf(settings, entry->ivf != nullptr));
+  }
   return hits;
 }
 
@@ -113,7 +125,7 @@ StatusOr<VectorSearch::Hits> VectorSearch::FindByText(const TextScoring& text) {
     scopes.insert(of_field.begin(), of_field.end());
   }
   VECTRON_ASSIGN_OR_RETURN(const uint64_t matching_count, Select(/*is_sparse=*/true));
-  const index::SearchOptions options = MakeOptions({});
+  const index::SearchOptions options = MakeOptions({}, 0);
   MemoryCharge memory;
   VECTRON_RETURN_IF_ERROR(memory.Add(std::min<uint64_t>(options.k, matching_count) * kHitBytes));
   const index::SearchTrace trace;
@@ -151,10 +163,10 @@ StatusOr<uint64_t> VectorSearch::Select(bool is_sparse) {
   return count;
 }
 
-index::SearchOptions VectorSearch::MakeOptions(const VectorConfig& config) {
+index::SearchOptions VectorSearch::MakeOptions(const VectorConfig& config, uint32_t chosen_ef) {
   index::SearchOptions options;
   options.k = std::min(query_.k, kHitCountMax);
-  options.ef = EfOf(query_, limits_, config);
+  options.ef = EfOf(query_, limits_, config, chosen_ef);
   options.exact = query_.params.exact();
   options.shard_count = limits_.shard_count;
   options.ignore_codes = query_.params.ignore_quantization();
@@ -174,7 +186,6 @@ void VectorSearch::RestrictToSelected(const DenseIndex& index, index::SearchOpti
   const uint64_t count = selected_->size();
   const bool is_tenant = !limits_.tenant.empty();
   options->filter_count = count;
-  options->exact |= is_tenant && count <= kExactMatchesPerEf * options->ef;
   // Listing the slots takes time in proportion to the matches. If there are many, it is faster for
   // the graph search to test each node that it visits. A tenant's scan must not visit all nodes.
   constexpr uint64_t kListedFractionDivisor = 3;
@@ -197,6 +208,19 @@ StatusOr<VectorSearch::Hits> VectorSearch::FindDense(const DenseIndex& index,
           : WithScores(index.config().metric, index.vectors().Search(query_.vector, options)));
   VECTRON_RETURN_IF_ERROR(AddDeadPoints(index, options.k, &hits));
   return hits;
+}
+
+StatusOr<VectorSearch::Hits> VectorSearch::FindInIvf(const index::IvfState& state,
+                                                     const index::SearchOptions& options) {
+  const ReadView& view = context_.view();
+  const StoredVectors source(view.store, field_number_, view.snapshot.get(), view.live->end());
+  const index::IvfScope scope{&source, view.live.get(),
+                              selected_.has_value() ? &*selected_ : nullptr,
+                              view.state.totals.vector_counts[field_number_]};
+  if (!query_.examples.has_value())
+    return WithScores(sort_metric_, index::SearchIvf(state, scope, query_.vector, options));
+  return index::SearchByExamples(state, scope, index::ExampleQuery(query_.vector, *query_.examples),
+                                 options);
 }
 
 Status VectorSearch::AddDeadPoints(const DenseIndex& index, size_t k, Hits* hits) {

@@ -20,7 +20,7 @@ namespace vectron::shard {
 
 // Finds the ids and scores of one query's hits in one view. Not thread-safe.
 //
-// The view has the postings of sparse fields and texts as they were. A dense index, which is too
+// The view has postings and IVF indexes as they were. A graph, which is too
 // large to copy, moves on during the search. The search makes up for that in two ways: it ignores
 // the numbers that are newer than the view, and it scores the points that have died since from the
 // view's snapshot. Every other point is in the index throughout, under the same number.
@@ -41,10 +41,11 @@ class VectorSearch {
   StatusOr<Hits> FindByText(const TextScoring& text);
   // Evaluates the filter, and returns how many points match.
   StatusOr<uint64_t> Select(bool is_sparse);
-  index::SearchOptions MakeOptions(const VectorConfig& config);
+  index::SearchOptions MakeOptions(const VectorConfig& config, uint32_t chosen_ef);
   void RestrictToSelected(const DenseIndex& index, index::SearchOptions* options);
 
   StatusOr<Hits> FindDense(const DenseIndex& index, const index::SearchOptions& options);
+  StatusOr<Hits> FindInIvf(const index::IvfState& state, const index::SearchOptions& options);
   // Puts the points that have died since the view in their places among `hits`.
   Status AddDeadPoints(const DenseIndex& index, size_t k, Hits* hits);
   StatusOr<Hits> FindSparse(const index::Postings& postings, const index::SearchOptions& options);

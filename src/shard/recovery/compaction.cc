@@ -58,7 +58,7 @@ Status Compaction::PurgeIndexes() {
   VECTRON_RETURN_IF_ERROR(CatchUp(*state_, keys));
   const IndexSet::Members members = state_->indexes.members();
   for (const IndexSet::Member& member : *members) {
-    if (garbage_.vector_count == 0 || member.index->postings() != nullptr ||
+    if (garbage_.vector_count == 0 || !member.index->is_graph() ||
         std::find(keys.begin(), keys.end(), member.index->key()) == keys.end()) {
       continue;
     }

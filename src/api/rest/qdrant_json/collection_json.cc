@@ -409,6 +409,16 @@ std::string WriteCollectionInfo(const gateway::CollectionInfoWithStats& report,
     json.Key("unindexed_payloads_count").Value(stats.unindexed_payload_count);
   json.Key("points_count").Value(stats.point_count);
   json.Key("segments_count").Value(report.info.shards.size());
+  json.Key("vector_indexes").Begin('{');
+  for (const VectorConfig& field : report.info.config.vectors) {
+    if (field.kind != VectorKind::kDense) continue;
+    const auto count = static_cast<uint64_t>(
+        std::count(stats.ivf_fields.begin(), stats.ivf_fields.end(), field.name));
+    json.Key(field.name).Begin('{').Key("kind").Value(count > 0 ? "ivf" : "hnsw");
+    json.Key("reason").Value(IndexReasonOf(field, count > 0));
+    json.Key("ivf_shards_count").Value(count).End('}');
+  }
+  json.End('}');
   WriteConfig(report.info, &json);
   json.Key("payload_schema").Begin('{');
   for (const auto& [field, index] : report.info.payload_schema) {

@@ -1,0 +1,256 @@
+#include "index/ivf/ivf_files.h"
+
+#include <absl/container/flat_hash_map.h>
+#include <fmt/format.h>
+#include <xxhash.h>
+
+#include <algorithm>
+#include <cmath>
+#include <cstring>
+#include <optional>
+#include <utility>
+
+#include "base/atomic_file.h"
+#include "base/budget.h"
+#include "base/coverage_mark.h"
+#include "base/logging.h"
+#include "index/checkpoint/rate_limited_file.h"
+#include "index/postings/posting_list.h"
+
+namespace vectron::index {
+namespace {
+
+constexpr std::string_view kIvfMagic = "VTRNIVFL";
+constexpr uint32_t kIvfFormat = 1;
+
+// A directory has the id of the root, and then for each chunk this header, the centroid's bytes if
+// `first_member` is 0, and the members.
+struct ChunkHeader {
+  uint64_t checksum;
+  Number founder_end;
+  IvfNodeId id;
+  uint32_t founder_count;
+  uint32_t first_member;
+  uint32_t count;
+  uint32_t level;
+  float radius;
+  float centroid_step;
+  uint32_t unused;
+};
+static_assert(sizeof(ChunkHeader) == 48 && sizeof(IvfMember) == 6);
+
+std::string_view StoredPartOf(const PagePtr& codes) {
+  return {codes->data(), codes->size() - kNibbleLanesMax};
+}
+
+uint64_t ChecksumOf(const PagePtr& codes) {
+  return XXH3_64bits(codes->data(), StoredPartOf(codes).size());
+}
+
+StatusOr<PagePtr> ReadCodes(const IvfSpace& space, const IndexFileReader& reader,
+                            const IvfChunk& chunk) {
+  VECTRON_ASSIGN_OR_RETURN(
+      std::string bytes,
+      reader.Read(chunk.offset, chunk.count * BytesPerCode(space), kNibbleLanesMax));
+  PagePtr codes = std::make_shared<const std::string>(std::move(bytes));
+  if (ChecksumOf(codes) == chunk.checksum) return codes;
+  return Corruption(fmt::format("{}: checksum mismatch in the chunk at byte {}",
+                                chunk.file->file->path(), chunk.offset));
+}
+
+StatusOr<PagePtr> EncodeAgain(const IvfSpace& space, const VectorSource& source,
+                              const IvfChunkRef& ref) {
+  const size_t count = ref.node->chunks[ref.chunk].count;
+  std::vector<float> values;
+  VECTRON_RETURN_IF_ERROR(
+      ReadRows(space, source, std::span(ref.node->members).subspan(ref.first_member, count),
+               &values)
+          .status());
+  std::vector<const float*> rows;
+  for (size_t i = 0; i < count; ++i) rows.push_back(&values[i * space.row_size()]);
+  return EncodeRows(space, *ref.node->centroid, rows);
+}
+
+// Applies the chunks of a directory to `nodes`. Returns false if it is malformed.
+bool Replay(const IvfSpace& space, const IvfFilePtr& file, std::string_view directory,
+            absl::flat_hash_map<IvfNodeId, IvfNode>* nodes) {
+  uint64_t offset = 0;
+  while (directory.size() >= sizeof(ChunkHeader)) {
+    const auto header = LoadUnaligned<ChunkHeader>(directory.data());
+    directory.remove_prefix(sizeof(header));
+    const size_t component_bytes = header.centroid_step == 0 ? sizeof(float) : 1;
+    const size_t centroid_bytes = header.first_member > 0 ? 0 : space.row_size() * component_bytes;
+    const size_t member_bytes = size_t{header.count} * sizeof(IvfMember);
+    if (directory.size() < centroid_bytes + member_bytes) return false;
+    const std::string_view centroid = directory.substr(0, centroid_bytes);
+    const char* const members = directory.data() + centroid_bytes;
+    directory.remove_prefix(centroid_bytes + member_bytes);
+    const IvfChunk chunk{header.count, nullptr, file, offset, header.checksum};
+    offset += header.count * BytesPerCode(space);
+
+    IvfNode& node = (*nodes)[header.id];
+    size_t kept_count = 0;
+    size_t end = 0;
+    while (kept_count < node.chunks.size() && end < header.first_member)
+      end += node.chunks[kept_count++].count;
+    // The chunk before it was in a file that is gone, so a later one has replaced both.
+    if (end != header.first_member) continue;
+    if (end == 0)
+      node.centroid = std::make_shared<Centroid>(header.centroid_step, std::string(centroid));
+    if (!std::isfinite(node.centroid->norm()) || !std::isfinite(header.radius)) return false;
+    node.level = header.level;
+    node.radius = header.radius;
+    node.founder_count = header.founder_count;
+    node.founder_end = header.founder_end;
+    node.chunks.resize(kept_count);
+    node.chunks.push_back(chunk);
+    node.members.reserve(end + header.count);
+    node.members.resize(end + header.count);
+    if (header.count > 0) std::memcpy(&node.members[end], members, member_bytes);
+  }
+  return directory.empty() && offset == file->code_bytes;
+}
+
+// Moves the nodes that are reachable from the root to `tree`.
+Status Link(absl::flat_hash_map<IvfNodeId, IvfNode> nodes, const std::string& path, IvfTree* tree) {
+  constexpr uint32_t kLevelMax = 32;
+  constexpr IvfNodeId kIdMax = 1 << 26;
+  std::vector<std::pair<IvfNodeId, std::optional<uint32_t>>> pending = {{tree->root(), {}}};
+  while (!pending.empty()) {
+    const auto [id, level] = pending.back();
+    pending.pop_back();
+    auto entry = nodes.extract(id);
+    IvfNode node = entry.empty() ? IvfNode() : std::move(entry.mapped());
+    if (node.chunks.empty() || id > kIdMax || node.level != level.value_or(node.level) ||
+        node.level > kLevelMax ||
+        (node.level > 0 && (node.chunks.size() > 1 || node.members.empty()))) {
+      return Corruption(fmt::format("{}: node {} is missing or malformed", path, id));
+    }
+    if (node.level > 0) {
+      IvfChunk& chunk = node.chunks[0];
+      VECTRON_ASSIGN_OR_RETURN(chunk.codes,
+                               ReadCodes(tree->space(), IndexFileReader(*chunk.file->file), chunk));
+      for (const IvfMember member : node.members) pending.push_back({member.node(), node.level - 1});
+    }
+    node.members.shrink_to_fit();
+    tree->Put(id, std::make_shared<IvfNode>(std::move(node)));
+  }
+  return OkStatus();
+}
+
+}  // namespace
+
+StatusOr<IvfFilePtr> WriteIvfFile(IndexFilePtr file, std::span<const IvfNodeId> ids,
+                                  Runtime* runtime, IvfTree* tree) {
+  constexpr size_t kBufferBytes = 256 << 10;
+  RateLimitedFile out(file->path(), runtime, /*bytes_per_second_max=*/0);
+  VECTRON_RETURN_IF_ERROR(out.Open());
+  const auto written = std::make_shared<IvfFile>(std::move(file));
+  std::string buffer;
+  std::string directory;
+  AppendBytesOf(tree->root(), &directory);
+  std::vector<IvfChunk> chunks;
+  for (const IvfNodeId id : ids) {
+    const IvfNode& node = tree->node(id);
+    const IvfChunk& chunk = node.chunks.back();
+    const size_t first = node.members.size() - chunk.count;
+    chunks.push_back({chunk.count, node.level > 0 ? chunk.codes : nullptr, written,
+                      written->code_bytes, ChecksumOf(chunk.codes)});
+    AppendBytesOf(ChunkHeader{chunks.back().checksum, node.founder_end, id, node.founder_count,
+                              static_cast<uint32_t>(first), static_cast<uint32_t>(chunk.count),
+                              node.level, node.radius, node.centroid->step(), 0},
+                  &directory);
+    if (first == 0) directory += node.centroid->bytes();
+    for (const IvfMember member : std::span(node.members).subspan(first))
+      AppendBytesOf(member, &directory);
+    buffer += StoredPartOf(chunk.codes);
+    written->code_bytes += StoredPartOf(chunk.codes).size();
+    if (buffer.size() < kBufferBytes) continue;
+    VECTRON_RETURN_IF_ERROR(out.Write({std::as_bytes(std::span(buffer))}));
+    buffer.clear();
+  }
+  directory = WrapWithChecksum(kIvfMagic, kIvfFormat, directory);
+  AppendBytesOf(written->code_bytes, &directory);
+  written->size_bytes = written->code_bytes + directory.size();
+  VECTRON_RETURN_IF_ERROR(
+      out.Write({std::as_bytes(std::span(buffer)), std::as_bytes(std::span(directory))}));
+  VECTRON_RETURN_IF_ERROR(out.Sync());
+  for (size_t i = 0; i < ids.size(); ++i)
+    tree->Change(ids[i], [&](IvfNode& node) { node.chunks.back() = std::move(chunks[i]); });
+  return IvfFilePtr(written);
+}
+
+StatusOr<IvfTree> LoadIvfTree(std::shared_ptr<const IvfContext> context,
+                              std::span<const IndexFilePtr> files,
+                              std::vector<IvfFilePtr>* loaded) {
+  IvfTree tree(std::move(context));
+  if (files.empty()) return tree;
+  tree.Put(tree.root(), nullptr);
+  absl::flat_hash_map<IvfNodeId, IvfNode> nodes;
+  for (const IndexFilePtr& file : files) {
+    VECTRON_ASSIGN_OR_RETURN(const IndexFileReader::Directory directory,
+                             IndexFileReader(*file).ReadDirectory(kIvfMagic, kIvfFormat));
+    loaded->push_back(std::make_shared<IvfFile>(file, directory.offset, directory.file_bytes));
+    const std::string_view bytes = directory.bytes;
+    if (bytes.size() < sizeof(IvfNodeId) ||
+        !Replay(tree.space(), loaded->back(), bytes.substr(sizeof(IvfNodeId)), &nodes)) {
+      return Corruption(file->path() + " has an invalid directory");
+    }
+    tree.set_root(LoadUnaligned<IvfNodeId>(bytes.data()));
+  }
+  VECTRON_RETURN_IF_ERROR(Link(std::move(nodes), files.back()->path(), &tree));
+  return tree;
+}
+
+void AppendChunkRefs(const IvfNode& node, std::vector<IvfChunkRef>* refs) {
+  size_t first = 0;
+  for (size_t i = 0; i < node.chunks.size(); first += node.chunks[i++].count)
+    refs->push_back({&node, i, first});
+}
+
+StatusOr<std::vector<PagePtr>> ReadChunks(const IvfContext& context, const VectorSource& source,
+                                          std::span<const IvfChunkRef> refs, IvfCaching caching) {
+  const auto chunk_of = [refs](size_t i) -> auto& { return refs[i].node->chunks[refs[i].chunk]; };
+  const auto key_of = [&](size_t i) {
+    return PageCache::Key(chunk_of(i).file->cache_owner, chunk_of(i).offset);
+  };
+  std::vector<PagePtr> codes(refs.size());
+  std::vector<size_t> missing;
+  for (size_t i = 0; i < refs.size(); ++i) {
+    codes[i] = chunk_of(i).codes;
+    if (codes[i] == nullptr && context.cache != nullptr) codes[i] = context.cache->Find(key_of(i));
+    if (codes[i] == nullptr) missing.push_back(i);
+  }
+  std::sort(missing.begin(), missing.end(),
+            [&](size_t a, size_t b) { return key_of(a) < key_of(b); });
+
+  // One file is open at a time. The first pass only starts the reads.
+  std::optional<IndexFileReader> reader;
+  const IvfFile* open_file = nullptr;
+  const auto reader_of = [&](const IvfChunk& chunk) -> const IndexFileReader& {
+    if (std::exchange(open_file, chunk.file.get()) != chunk.file.get())
+      reader.emplace(*chunk.file->file);
+    return *reader;
+  };
+  for (const size_t i : missing) {
+    const IvfChunk& chunk = chunk_of(i);
+    reader_of(chunk).Prefetch(chunk.offset, chunk.count * BytesPerCode(context.space));
+  }
+  for (const size_t i : missing) {
+    const IvfChunk& chunk = chunk_of(i);
+    ChargeWork(4 * work::kRecord);
+    StatusOr<PagePtr> read = ReadCodes(context.space, reader_of(chunk), chunk);
+    if (ReasonOf(read.status()) == Reason::kCorruption) {
+      if (!chunk.file->is_damaged.exchange(true))
+        VECTRON_LOG_WARN("{}; computing its codes again", read.status().ToString());
+      read = EncodeAgain(context.space, source, refs[i]);
+    } else if (read.ok() && context.cache != nullptr && caching == IvfCaching::kFill) {
+      CoverageMark("ivf_list_read_from_file");
+      context.cache->Insert(key_of(i), *read);
+    }
+    VECTRON_ASSIGN_OR_RETURN(codes[i], std::move(read));
+  }
+  return codes;
+}
+
+}  // namespace vectron::index

@@ -1,0 +1,484 @@
+#include "index/ivf/ivf_search.h"
+
+#include <absl/container/flat_hash_set.h>
+
+#include <algorithm>
+#include <cmath>
+#include <optional>
+#include <utility>
+
+#include "base/budget.h"
+#include "base/coverage_mark.h"
+#include "base/interruptible_sort.h"
+#include "index/dot_product_scale.h"
+#include "index/ivf/ivf_files.h"
+#include "index/search/hit_order.h"
+#include "index/search_trace.h"
+
+namespace vectron::index {
+namespace {
+
+// A search sees this many codes, times ef and the root of the scope's size. So an ef gives a similar
+// recall at all sizes.
+constexpr double kCodesPerEffort = 0.4;
+// A search reads twice as many lists, up to this many times, if the last half had this share of the
+// hits. So it is slower on data without clusters, instead of less accurate.
+constexpr int kDoublingsMax = 4;
+constexpr double kLateShareMin = 0.1;
+// These bound the memory of a search. The reads of a batch overlap.
+constexpr size_t kChunksPerBatch = 256;
+constexpr size_t kVectorBatchBytes = 512 << 10;
+// A point is taken to be on an earlier page if its estimate is this many errors before the cursor.
+constexpr double kCursorErrors = 4;
+
+uint64_t SizeOf(const IvfScope& scope) {
+  return std::min(scope.vector_count, scope.selected ? scope.selected->size() : UINT64_MAX);
+}
+
+// Whether reading all vectors of the scope is cheaper than looking for them in the lists.
+bool IsTiny(const IvfState& state, const IvfScope& scope) {
+  constexpr uint64_t kMembersPerRead = 1'000;
+  return SizeOf(scope) <= state.tree->context().list_size_max + scope.vector_count / kMembersPerRead;
+}
+
+// Tests numbers, which come in no order, several times faster than a NumberSet does.
+class ScopeTest {
+ public:
+  explicit ScopeTest(const IvfScope& scope) : scope_(scope) {}
+
+  Status Prepare() {
+    constexpr uint64_t kBitsPerVectorMax = 16;
+    if (scope_.selected == nullptr || scope_.selected->empty()) return OkStatus();
+    NumberSet::Cursor cursor(scope_.selected);
+    first_ = cursor.number();
+    const uint64_t span = scope_.live->end() - first_;
+    if (span > kBitsPerVectorMax * scope_.vector_count) return OkStatus();
+    VECTRON_RETURN_IF_ERROR(memory_.Add(span / 8));
+    bits_.resize(span / 64 + 1);
+    for (uint32_t buffer[256]; cursor.valid();) {
+      const uint32_t range = RangeOf(cursor.number());
+      for (const uint32_t low : cursor.Read(buffer)) {
+        const uint64_t bit = NumberAt(range, low) - first_;
+        bits_[bit / 64] |= uint64_t{1} << bit % 64;
+      }
+    }
+    return ChargeWorkOrFail(2 * scope_.selected->size());
+  }
+
+  bool operator()(Number number) const {
+    if (bits_.empty())
+      return scope_.selected ? scope_.selected->Contains(number) : scope_.live->Contains(number);
+    const uint64_t bit = number - first_;
+    return bit / 64 < bits_.size() && (bits_[bit / 64] >> bit % 64 & 1) != 0;
+  }
+
+ private:
+  const IvfScope& scope_;
+  Number first_ = 0;
+  std::vector<uint64_t> bits_;
+  MemoryCharge memory_;
+};
+
+// A query, for exact distances.
+class ExactQuery {
+ public:
+  ExactQuery(const IvfSpace& space, std::span<const float> query)
+      : space_(space), scale_(space.metric(), query, &scratch_) {
+    space.Prepare(scale_.vector().data(), &prepared_);
+  }
+
+  const DotProductScale& scale() const { return scale_; }
+  float ScaledDistanceTo(const float* vector) const {
+    const auto* const row = reinterpret_cast<const std::byte*>(vector);
+    float distance = 0;
+    space_.FloatDistances(prepared_, &row, 1, &distance);
+    return distance;
+  }
+
+ private:
+  const IvfSpace& space_;
+  std::vector<float> scratch_;
+  const DotProductScale scale_;
+  PreparedQuery prepared_;
+};
+
+using VectorVisitor = absl::FunctionRef<Status(Number, const float*)>;
+
+size_t VectorsPerBatch(const IvfSpace& space) {
+  return std::clamp<size_t>(kVectorBatchBytes / (space.dimension() * sizeof(float)), 1, 256);
+}
+
+// Skips the numbers that have no vector.
+Status ReadVectors(const IvfSpace& space, const VectorSource& source,
+                   std::span<const Number> numbers, VectorVisitor visit) {
+  const size_t batch_size = std::min(numbers.size(), VectorsPerBatch(space));
+  const auto values = std::make_unique_for_overwrite<float[]>(batch_size * space.dimension());
+  std::vector<VectorSource::Request> requests;
+  for (size_t first = 0; first < numbers.size(); first += batch_size, requests.clear()) {
+    for (size_t i = 0; i < std::min(batch_size, numbers.size() - first); ++i) {
+      SearchTrace::AddVectorRead();
+      requests.push_back({.label = numbers[first + i],
+                          .vector = {&values[i * space.dimension()], space.dimension()}});
+    }
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(
+        requests.size() * (work::kRecord + work::DistanceCost(space.dimension()))));
+    VECTRON_RETURN_IF_ERROR(source.Read(requests));
+    for (const VectorSource::Request& request : requests) {
+      if (request.is_found) VECTRON_RETURN_IF_ERROR(visit(request.label, request.vector.data()));
+    }
+  }
+  return OkStatus();
+}
+
+Status ReadAllVectors(const IvfSpace& space, const IvfScope& scope, VectorVisitor visit) {
+  const NumberSet all = scope.selected == nullptr ? scope.live->All() : NumberSet();
+  std::vector<Number> numbers;
+  for (NumberSet::Cursor it(scope.selected ? scope.selected : &all); it.valid(); numbers.clear()) {
+    for (; it.valid() && numbers.size() < VectorsPerBatch(space); it.Next())
+      numbers.push_back(it.number());
+    SearchTrace::AddCompared(numbers.size());
+    VECTRON_RETURN_IF_ERROR(ReadVectors(space, *scope.source, numbers, visit));
+  }
+  return OkStatus();
+}
+
+class IvfSearch {
+ public:
+  IvfSearch(const IvfState& state, const IvfScope& scope, const ScopeTest& is_in_scope,
+            std::span<const float> query, const SearchOptions& options)
+      : state_(state),
+        tree_(*state.tree),
+        space_(tree_.space()),
+        scope_(scope),
+        is_in_scope_(is_in_scope),
+        options_(options),
+        exact_(space_, query),
+        order_(space_.metric(), options, exact_.scale()) {}
+
+  StatusOr<std::vector<Hit>> Scan() {
+    SearchTrace::SetPlan("scan");
+    VECTRON_RETURN_IF_ERROR(ReadAllVectors(
+        space_, scope_, [this](Number number, const float* vector) { return Add(number, vector); }));
+    return Finish();
+  }
+
+  StatusOr<std::vector<Hit>> Run() {
+    CoverageMark("ivf_searched");
+    SearchTrace::SetPlan("ivf");
+    VECTRON_RETURN_IF_ERROR(CompareBatches());
+    std::vector<float> row(space_.row_size());
+    space_.MakeRow(exact_.scale().vector().data(), row.data());
+    Probe probe(&space_, row.data());
+    const double effort = std::max(options_.ef, options_.k);
+    optimism_ = options_.ignore_codes ? kCursorErrors : 1 + std::log2(effort) / 5;
+    // Many points are too near to a cursor to tell on which side they are.
+    constexpr size_t kCursorFactor = 16;
+    candidate_count_max_ = static_cast<size_t>(std::max<double>(4 * effort + 64, 2 * RescoredMin())) *
+                           (options_.after.has_value() ? kCursorFactor : 1);
+    const double size = static_cast<double>(SizeOf(scope_));
+    const double wanted = std::max(kCodesPerEffort * effort * std::sqrt(size), 8 * effort);
+    for (;; candidate_count_max_ *= 4) {
+      MemoryCharge memory;
+      VECTRON_RETURN_IF_ERROR(memory.Add(
+          std::min<size_t>(candidate_count_max_, SizeOf(scope_)) * 4 * sizeof(Candidate)));
+      VECTRON_ASSIGN_OR_RETURN(const bool has_dropped_hits, FindHits(probe, wanted));
+      if (!has_dropped_hits || (hits_.size() == options_.k && !options_.after)) return Finish();
+    }
+  }
+
+ private:
+  struct Candidate {
+    bool operator<(const Candidate& other) const { return bound < other.bound; }
+
+    double bound;  // The lowest likely value of its measure.
+    Number number;
+    int round;
+  };
+
+  // Returns whether a candidate that was dropped for lack of room may be a hit.
+  StatusOr<bool> FindHits(Probe& probe, double wanted) {
+    candidates_.clear();
+    visited_.clear();
+    next_list_ = 0;
+    dropped_bound_ = HUGE_VAL;
+    VECTRON_RETURN_IF_ERROR(ScanLists(probe, wanted / 2, /*round=*/0));
+    for (int round = 1;; ++round, wanted *= 2) {
+      VECTRON_RETURN_IF_ERROR(ScanLists(probe, wanted / 2, round));
+      VECTRON_RETURN_IF_ERROR(Rescore());
+      const bool is_done = hits_.size() == options_.k &&
+                           (round > kDoublingsMax || CountHitsOf(round) < kLateShareMin * options_.k);
+      if (is_done || visited_.size() == tree_.totals().list_count) return dropped_bound_ < threshold_;
+    }
+  }
+
+  // Returns the number of hits that were first seen in `round`.
+  double CountHitsOf(int round) const {
+    absl::flat_hash_set<Number> numbers;
+    for (const Hit& hit : hits_) numbers.insert(hit.label);
+    for (const Candidate& candidate : candidates_) {
+      if (candidate.round < round) numbers.erase(candidate.number);
+    }
+    size_t count = 0;
+    for (const Candidate& candidate : candidates_) count += numbers.erase(candidate.number);
+    return static_cast<double>(count);
+  }
+
+  Probe::Measure measure() const {
+    return space_.metric() == Metric::kL2 ? Probe::Measure::kSquaredDistance
+                                          : Probe::Measure::kNegatedProduct;
+  }
+  double MeasureOf(double scaled_distance) const {
+    if (space_.metric() == Metric::kL2) return scaled_distance * scaled_distance;
+    return space_.metric() == Metric::kCosine ? scaled_distance - 1 : scaled_distance;
+  }
+  // Covers the rounding errors of both sides of a comparison.
+  static double SlackOf(double measure) { return 1e-6 * std::abs(measure); }
+  double RescoredMin() const {
+    return std::min(double{options_.oversampling} * options_.k, static_cast<double>(SizeOf(scope_)));
+  }
+
+  Status Add(Number number, const float* vector) {
+    const Hit hit{0, exact_.ScaledDistanceTo(vector), number};
+    if (order_.IsAfterCursor(hit)) hits_.push_back(hit);
+    return hits_.size() / 2 > options_.k + size_t{64} ? TrimHits() : OkStatus();
+  }
+
+  Status TrimHits() {
+    if (!InterruptibleSort(&hits_, order_, options_.k)) return CheckBudget();
+    hits_.resize(std::min<size_t>(hits_.size(), options_.k));
+    return OkStatus();
+  }
+
+  StatusOr<std::vector<Hit>> Finish() {
+    VECTRON_RETURN_IF_ERROR(TrimHits());
+    for (Hit& hit : hits_) hit.distance = exact_.scale().ToOriginalDistance(hit.distance);
+    return std::move(hits_);
+  }
+
+  Status CompareBatches() {
+    for (const std::shared_ptr<const IvfBatch>& batch : state_.batches) {
+      for (size_t i = 0; i < batch->numbers.size(); ++i) {
+        if (!is_in_scope_(batch->numbers[i])) continue;
+        SearchTrace::AddCompared(1);
+        VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::DistanceCost(space_.dimension())));
+        VECTRON_RETURN_IF_ERROR(Add(batch->numbers[i], &batch->values[i * space_.dimension()]));
+      }
+    }
+    return OkStatus();
+  }
+
+  // Returns how many members of the list are in the scope. Without a filter, that is an estimate.
+  double CountInScope(const IvfNode& list) const {
+    if (scope_.selected == nullptr) return static_cast<double>(list.members.size()) * live_share_;
+    ChargeWork(2 * list.members.size());
+    size_t count = 0;
+    for (const IvfMember member : list.members) count += is_in_scope_(member.number()) ? 1 : 0;
+    return static_cast<double>(count);
+  }
+
+  // Adds the candidates among `wanted` more points of the scope, or all that are left.
+  Status ScanLists(Probe& probe, double wanted, int round) {
+    const auto list_count = static_cast<double>(tree_.totals().list_count);
+    const double per_list = 2 * static_cast<double>(SizeOf(scope_)) / list_count;
+    std::vector<IvfChunkRef> refs;
+    std::vector<double> products;  // For each of `refs`.
+    while (wanted > 0 && visited_.size() < tree_.totals().list_count) {
+      if (next_list_ == nearest_.size()) {
+        // The first ranking is for two rounds.
+        const double count = std::max(2.2 * wanted / per_list + 4, 3.0 * static_cast<double>(next_list_));
+        nearest_ = tree_.Nearest(probe, IvfTree::Purpose::kSearch, 0,
+                                 static_cast<size_t>(std::min(count, list_count)));
+        next_list_ = 0;
+        VECTRON_RETURN_IF_ERROR(CheckBudget());
+      }
+      const IvfTree::Match& match = nearest_[next_list_++];
+      const IvfNode& list = tree_.node(match.id);
+      const double in_scope = visited_.insert(match.id).second ? CountInScope(list) : 0;
+      if (in_scope == 0) continue;
+      // Lists of equal vectors have equal keys. However many there are, they must hide no others.
+      if (next_list_ == 1 || match.key != nearest_[next_list_ - 2].key) wanted -= in_scope;
+      AppendChunkRefs(list, &refs);
+      products.resize(refs.size(), match.product);
+      if (refs.size() < kChunksPerBatch && wanted > 0) continue;
+      VECTRON_RETURN_IF_ERROR(Estimate(probe, refs, products, round));
+      wanted += static_cast<double>(std::exchange(earlier_count_, 0));
+    }
+    return Estimate(probe, refs, products, round);
+  }
+
+  // Adds to the candidates, and clears both vectors.
+  Status Estimate(Probe& probe, std::vector<IvfChunkRef>& refs, std::vector<double>& products, int round) {
+    VECTRON_ASSIGN_OR_RETURN(const std::vector<PagePtr> codes,
+                             ReadChunks(tree_.context(), *scope_.source, refs, IvfCaching::kFill));
+    const double cursor = CursorMeasure();
+    for (size_t r = 0; r < refs.size(); ++r) {
+      for (size_t at = 0; r + 1 < refs.size() && at < codes[r + 1]->size(); at += 64)
+        __builtin_prefetch(codes[r + 1]->data() + at, 0, 2);
+      const IvfNode& list = *refs[r].node;
+      const auto& [values, errors] = probe.Estimate(measure(), *list.centroid, products[r], codes[r]);
+      SearchTrace::AddCompared(values.size());
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + codes[r]->size() / 8));
+      const double limit = std::min(dropped_bound_, threshold_);
+      for (size_t i = 0; i < values.size(); ++i) {
+        const double bound = values[i] - optimism_ * errors[i];
+        if (!(bound < limit)) continue;
+        const Number number = list.members[refs[r].first_member + i].number();
+        if (!is_in_scope_(number)) continue;
+        values[i] + kCursorErrors * errors[i] < cursor ? void(++earlier_count_)
+                                                       : candidates_.push_back({bound, number, round});
+      }
+      if (candidates_.size() / 2 <= candidate_count_max_) continue;
+      const auto end = candidates_.begin() + static_cast<ptrdiff_t>(candidate_count_max_);
+      std::nth_element(candidates_.begin(), end, candidates_.end());
+      dropped_bound_ = std::min(dropped_bound_, end->bound);
+      candidates_.erase(end, candidates_.end());
+    }
+    refs.clear();
+    products.clear();
+    return OkStatus();
+  }
+
+  double CursorMeasure() const {
+    if (!options_.after.has_value()) return -HUGE_VAL;
+    const double score = options_.after->score;
+    const double measure =
+        space_.metric() == Metric::kL2 ? score * score : -score * exact_.scale().factor();
+    return measure - SlackOf(measure);
+  }
+
+  // Adds the candidates that are likely to be hits.
+  Status Rescore() {
+    if (!InterruptibleSort(&candidates_, std::less())) return CheckBudget();
+    const auto rescored_min = static_cast<size_t>(RescoredMin());
+    std::vector<Number> numbers;
+    for (size_t next = 0;; numbers.clear()) {
+      VECTRON_RETURN_IF_ERROR(TrimHits());
+      if (hits_.size() == options_.k) {
+        threshold_ = MeasureOf(hits_.back().distance);
+        threshold_ += SlackOf(threshold_);
+      }
+      // Small rounds tighten the threshold sooner, and large ones wait less for the disk.
+      const size_t round_size = std::max<size_t>(options_.k + 6, rescored_.size());
+      for (; next < candidates_.size() && numbers.size() < round_size; ++next) {
+        const Number number = candidates_[next].number;
+        if (candidates_[next].bound > threshold_ && rescored_.size() >= rescored_min) break;
+        if (rescored_.insert(number).second) numbers.push_back(number);
+      }
+      if (numbers.empty()) return OkStatus();
+      SearchTrace::AddRescored(numbers.size());
+      VECTRON_RETURN_IF_ERROR(
+          ReadVectors(space_, *scope_.source, numbers,
+                      [this](Number number, const float* vector) { return Add(number, vector); }));
+    }
+  }
+
+  const IvfState& state_;
+  const IvfTree& tree_;
+  const IvfSpace& space_;
+  const IvfScope& scope_;
+  const ScopeTest& is_in_scope_;
+  const SearchOptions& options_;
+  const ExactQuery exact_;
+  const HitOrder order_;
+  const double live_share_ =
+      std::min(1.0, static_cast<double>(scope_.vector_count) /
+                        static_cast<double>(std::max<uint64_t>(tree_.totals().vector_count, 1)));
+
+  double optimism_ = 0;  // A candidate's bound is this many errors below its estimate.
+  size_t candidate_count_max_ = 0;
+  std::vector<Candidate> candidates_;
+  double dropped_bound_ = HUGE_VAL;  // The lowest of a candidate for which there was no room.
+  double threshold_ = HUGE_VAL;      // The measure of the k-th hit.
+  std::vector<IvfTree::Match> nearest_;
+  size_t next_list_ = 0;  // In `nearest_`.
+  absl::flat_hash_set<IvfNodeId> visited_;
+  size_t earlier_count_ = 0;  // Members that were skipped for being before the cursor.
+  absl::flat_hash_set<Number> rescored_;
+  std::vector<Hit> hits_;  // With scaled distances.
+};
+
+class IvfExampleIndex final : public ExampleIndex {
+ public:
+  IvfExampleIndex(const IvfState& state, const IvfScope& scope, const ScopeTest& is_in_scope)
+      : state_(state), space_(state.tree->space()), scope_(scope), is_in_scope_(is_in_scope) {}
+
+  Metric metric() const override { return space_.metric(); }
+  const char* plan() const override { return "ivf_from_examples"; }
+  bool ShouldScan() const override {
+    // The searches for candidates would read about this many vectors.
+    constexpr uint64_t kReadsPerList = 16;
+    return SizeOf(scope_) <= kReadsPerList * state_.tree->context().list_size_max ||
+           IsTiny(state_, scope_);
+  }
+
+  StatusOr<std::vector<Hit>> Search(std::span<const float> query,
+                                    const SearchOptions& options) const override {
+    return IvfSearch(state_, scope_, is_in_scope_, query, options).Run();
+  }
+
+  Status Compare(std::span<const std::span<const float>> examples, const std::vector<Hit>* points,
+                 DistancesVisitor visit) const override {
+    std::vector<std::unique_ptr<ExactQuery>> queries;
+    for (const std::span<const float> example : examples)
+      queries.push_back(std::make_unique<ExactQuery>(space_, example));
+    std::vector<float> distances(examples.size());
+    const auto compare = [&](Number number, const float* vector) {
+      for (size_t i = 0; i < queries.size(); ++i)
+        distances[i] = queries[i]->scale().ToOriginalDistance(queries[i]->ScaledDistanceTo(vector));
+      ChargeWork(queries.size() * work::DistanceCost(space_.dimension()));
+      return visit({0, 0, number}, distances);
+    };
+    if (points == nullptr) return ReadAllVectors(space_, scope_, compare);
+    std::vector<Number> numbers;
+    for (const Hit& point : *points) numbers.push_back(point.label);
+    return ReadVectors(space_, *scope_.source, numbers, compare);
+  }
+
+  std::optional<std::vector<float>> VectorOf(const Hit& point) const override {
+    std::vector<float> vector(space_.dimension());
+    VectorSource::Request request{.label = point.label, .vector = vector};
+    if (!scope_.source->Read({&request, 1}).ok() || !request.is_found) return std::nullopt;
+    return vector;
+  }
+
+  std::optional<std::vector<float>> RandomVector(Random& random) const override {
+    const IvfTree& tree = *state_.tree;
+    for (const IvfNode* node = &tree.node(tree.root()); !node->members.empty();) {
+      const IvfMember member = node->members[random.Below(node->members.size())];
+      if (node->level == 0) return VectorOf({0, 0, member.number()});
+      node = &tree.node(member.node());
+    }
+    return std::nullopt;
+  }
+
+ private:
+  const IvfState& state_;
+  const IvfSpace& space_;
+  const IvfScope& scope_;
+  const ScopeTest& is_in_scope_;
+};
+
+}  // namespace
+
+StatusOr<std::vector<Hit>> SearchIvf(const IvfState& state, const IvfScope& scope,
+                                     std::span<const float> query, const SearchOptions& options) {
+  VECTRON_RETURN_IF_ERROR(state.tree->space().Validate(query, "query"));
+  if (SizeOf(scope) == 0) return std::vector<Hit>();
+  ScopeTest is_in_scope(scope);
+  IvfSearch search(state, scope, is_in_scope, query, options);
+  if (options.exact || IsTiny(state, scope)) return search.Scan();
+  VECTRON_RETURN_IF_ERROR(is_in_scope.Prepare());
+  return search.Run();
+}
+
+StatusOr<std::vector<ScoredHit>> SearchByExamples(const IvfState& state, const IvfScope& scope,
+                                                  const ExampleQuery& query,
+                                                  const SearchOptions& options) {
+  for (const std::span<const float> example : query.vectors())
+    VECTRON_RETURN_IF_ERROR(state.tree->space().Validate(example, "query"));
+  ScopeTest is_in_scope(scope);
+  VECTRON_RETURN_IF_ERROR(is_in_scope.Prepare());
+  return SearchByExamples(IvfExampleIndex(state, scope, is_in_scope), query, options);
+}
+
+}  // namespace vectron::index

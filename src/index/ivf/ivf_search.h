@@ -1,0 +1,52 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <span>
+#include <vector>
+
+#include "base/error.h"
+#include "index/ivf/ivf_tree.h"
+#include "index/postings/live_numbers.h"
+#include "index/search/example_search.h"
+#include "index/vector_index.h"
+
+namespace vectron::index {
+
+// Vectors that wait to be inserted. Searches compare all of them.
+struct IvfBatch {
+  std::vector<Number> numbers;
+  std::vector<float> values;
+};
+
+// An IVF index at one moment. Immutable.
+struct IvfState {
+  std::shared_ptr<const IvfTree> tree;
+  std::vector<std::shared_ptr<const IvfBatch>> batches;  // Oldest first.
+};
+using IvfStatePtr = std::shared_ptr<const IvfState>;
+
+// The points that a search may return. The index must have those of them that have a vector.
+struct IvfScope {
+  const VectorSource* source = nullptr;  // Has their vectors, by number.
+  const LiveNumbers* live = nullptr;
+  const NumberSet* selected = nullptr;  // Some live numbers, or null for all.
+  uint64_t vector_count = 0;            // The live numbers that have a vector.
+};
+
+// Like VectorIndex::Search. The labels of the hits are numbers, and their distances are always
+// exact. Ignores the options that refer to slots or to the graph.
+//
+// It reads the nearest lists until it has seen a number of points of the scope that is proportional
+// to `options.ef` and to the root of the scope's size. It then reads the vectors whose estimates
+// could be among the best. It reads as many lists again for as long as the last half of them has
+// improved the result. If the scope is tiny, or with `options.exact`, it reads all vectors.
+StatusOr<std::vector<Hit>> SearchIvf(const IvfState& state, const IvfScope& scope,
+                                     std::span<const float> query, const SearchOptions& options);
+
+// Like the overload for a VectorIndex.
+StatusOr<std::vector<ScoredHit>> SearchByExamples(const IvfState& state, const IvfScope& scope,
+                                                  const ExampleQuery& query,
+                                                  const SearchOptions& options);
+
+}  // namespace vectron::index

@@ -1,0 +1,348 @@
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <map>
+#include <numeric>
+#include <set>
+
+#include "base/runtime.h"
+#include "index/ivf/ivf_search.h"
+#include "index/ivf/ivf_updater.h"
+#include "index/search_trace.h"
+#include "index/testing/fixtures.h"
+#include "index/testing/synthetic_datasets.h"
+
+namespace vectron::index {
+namespace {
+
+using Cleanup = IvfUpdater::Cleanup;
+using testing::Vectors;
+
+class MapSource final : public VectorSource {
+ public:
+  Status Read(std::span<Request> requests) const override {
+    for (Request& request : requests) {
+      const auto found = vectors.find(request.label);
+      request.is_found = found != vectors.end();
+      if (request.is_found)
+        std::copy(found->second.begin(), found->second.end(), request.vector.begin());
+    }
+    return error;
+  }
+
+  std::map<Number, std::vector<float>> vectors;
+  Status error;
+};
+
+// The lists are small, so that a few thousand vectors make a tree with several levels.
+class IvfTest : public ::testing::Test {
+ protected:
+  void Create(Metric metric, size_t dimension, size_t list_size_max = 48) {
+    metric_ = metric;
+    options_ = {std::make_shared<IvfContext>(IvfSpace(metric, dimension), list_size_max), source_,
+                &SystemRuntime(),
+                [this]() -> StatusOr<IndexFilePtr> {
+                  return std::make_shared<IndexFile>(dir_.Join(std::to_string(++file_count_)));
+                },
+                /*buffer_bytes=*/256 << 10};
+    updater_ = IvfUpdater::Open(options_, {}).value();
+  }
+
+  void Insert(const Vectors& vectors) {
+    for (const std::vector<float>& vector : vectors) {
+      const Number number = live_.end();
+      source_->vectors[number] = vector;
+      live_ = live_.After(number + 1, {});
+      ASSERT_EQ(updater_->Insert({{number}, vector}, live_), OkStatus());
+      if (!updater_->IsBufferFull()) continue;
+      Checkpoint();
+      Clean(Cleanup::kFiles);
+    }
+  }
+
+  template <typename Predicate>
+  void Delete(const Predicate& should_delete) {
+    NumberSet dead;
+    std::erase_if(source_->vectors, [&](const auto& entry) {
+      if (should_delete(entry.first)) dead.Add(entry.first);
+      return dead.Contains(entry.first);
+    });
+    live_ = live_.After(live_.end(), dead);
+  }
+
+  void Clean(Cleanup cleanup) {
+    updater_->PlanCleanup(cleanup, live_);
+    while (updater_->has_plan()) ASSERT_EQ(updater_->CleanSome(live_), OkStatus());
+  }
+
+  void Checkpoint() {
+    const std::vector<IvfFilePtr> files = updater_->Checkpoint().value();
+    saved_.clear();
+    for (const IvfFilePtr& file : files) saved_.push_back(file->file);
+  }
+
+  std::vector<Hit> Search(const std::vector<float>& query, const SearchOptions& options,
+                          const NumberSet* selected = nullptr) {
+    return SearchIvf({updater_->Snapshot(), {}}, Scope(selected), query, options).value();
+  }
+  IvfScope Scope(const NumberSet* selected) const {
+    return {source_.get(), &live_, selected, source_->vectors.size()};
+  }
+
+  // Compares with distances in doubles. Fails unless the searches use the lists, and read few vectors.
+  double Recall(const Vectors& queries, uint32_t ef, const NumberSet* selected = nullptr) {
+    size_t found = 0;
+    for (const std::vector<float>& query : queries) {
+      std::vector<double> distances;
+      for (const auto& [number, vector] : source_->vectors) {
+        if (selected == nullptr || selected->Contains(number))
+          distances.push_back(testing::TrueDistance(metric_, query, vector));
+      }
+      std::nth_element(distances.begin(), distances.begin() + 9, distances.end());
+      const SearchTrace trace;
+      const std::vector<Hit> hits = Search(query, {.ef = ef}, selected);
+      EXPECT_STREQ(trace.plan(), "ivf");
+      EXPECT_LE(trace.vector_read_count(), 16 * ef + 400);
+      std::set<Number> numbers;
+      for (const Hit& hit : hits) {
+        EXPECT_TRUE(numbers.insert(hit.label).second);
+        EXPECT_TRUE(selected == nullptr || selected->Contains(hit.label));
+        found += testing::TrueDistance(metric_, query, source_->vectors.at(hit.label)) <=
+                 distances[9] + 1e-5 * std::abs(distances[9]);
+      }
+    }
+    return static_cast<double>(found) / 10 / static_cast<double>(queries.size());
+  }
+
+  // Returns the members that are not spilled, and checks the shape of the tree.
+  std::multiset<Number> Members(const IvfTree& tree, IvfNodeId id) {
+    const IvfNode& node = tree.node(id);
+    EXPECT_LE(node.members.size(), tree.context().list_size_max);
+    std::multiset<Number> numbers;
+    for (const IvfMember member : node.members) {
+      if (node.level > 0) numbers.merge(Members(tree, member.node()));
+      if (node.level == 0 && !member.is_spilled()) numbers.insert(member.number());
+    }
+    return numbers;
+  }
+  void ExpectHasExactlyLiveNumbers() {
+    const auto tree = updater_->Snapshot();
+    std::multiset<Number> live;
+    for (const auto& [number, vector] : source_->vectors) live.insert(number);
+    EXPECT_EQ(Members(*tree, tree->root()), live);
+    EXPECT_EQ(tree->totals().vector_count, live.size());
+  }
+
+  // Returns the last 50 of the vectors as queries.
+  static Vectors TakeQueries(Vectors* vectors) {
+    Vectors queries(vectors->end() - 50, vectors->end());
+    vectors->resize(vectors->size() - 50);
+    return queries;
+  }
+
+  const vectron::testing::TempDir dir_;
+  const std::shared_ptr<MapSource> source_ = std::make_shared<MapSource>();
+  Metric metric_ = Metric::kL2;
+  LiveNumbers live_;
+  int file_count_ = 0;
+  IvfUpdater::Options options_;
+  std::unique_ptr<IvfUpdater> updater_;
+  std::vector<IndexFilePtr> saved_;
+};
+
+class IvfDatasetTest : public IvfTest, public ::testing::WithParamInterface<size_t> {};
+
+TEST_P(IvfDatasetTest, FindsNeighborsInHardData) {
+  const std::string_view name = testing::DatasetGenerators()[GetParam()].name;
+  const auto data = testing::GenerateDataset(name, 8'000, 50, 1).value();
+  Create(data.metric, data.dimension);
+  Vectors vectors;
+  Vectors queries;
+  for (size_t i = 0; i < data.count(); ++i) vectors.emplace_back(data.Row(i).begin(), data.Row(i).end());
+  for (size_t i = 0; i < 50; ++i) queries.emplace_back(data.Query(i).begin(), data.Query(i).end());
+  Insert(vectors);
+  ExpectHasExactlyLiveNumbers();
+  EXPECT_GE(Recall(queries, 32), 0.94) << name;
+}
+
+INSTANTIATE_TEST_SUITE_P(All, IvfDatasetTest,
+                         ::testing::Range<size_t>(0, testing::DatasetGenerators().size()));
+
+TEST_F(IvfTest, CommonOffsetCostsNoRecall) {
+  for (const Metric metric : {Metric::kL2, Metric::kCosine, Metric::kDot}) {
+    Delete([](Number) { return true; });
+    Create(metric, 48);
+    Vectors vectors = testing::ClusteredVectors(6'050, 48, 1);
+    for (std::vector<float>& vector : vectors) {
+      for (float& x : vector) x += metric == Metric::kL2 ? 10'000 : 100;
+    }
+    const Vectors queries = TakeQueries(&vectors);
+    Insert(vectors);
+    EXPECT_GE(Recall(queries, 64), 0.95) << MetricName(metric);
+  }
+}
+
+TEST_F(IvfTest, EqualVectorsSplitAndHideNoOthers) {
+  Create(Metric::kL2, 32);
+  Vectors vectors = testing::ClusteredVectors(3'050, 32, 1, /*cluster_count=*/1);
+  const Vectors queries = TakeQueries(&vectors);
+  // They are at the center, which is nearer to most queries than any other centroid.
+  std::vector<float> center(32);
+  for (const std::vector<float>& vector : vectors) {
+    for (size_t d = 0; d < center.size(); ++d) center[d] += vector[d] / 3'000;
+  }
+  Insert(vectors);
+  Insert(Vectors(8'000, center));
+  ExpectHasExactlyLiveNumbers();
+  EXPECT_GE(Recall(queries, 64), 0.95);
+}
+
+TEST_F(IvfTest, FollowsDataThatIsSortedReplacedAndDeleted) {
+  Create(Metric::kCosine, 64);
+  Vectors queries;
+  for (uint64_t topic = 0; topic < 40; ++topic) {
+    Vectors vectors = testing::ClusteredVectors(402, 64, topic, /*cluster_count=*/2);
+    for (auto& vector : vectors) std::rotate(vector.begin(), vector.begin() + topic, vector.end());
+    if (topic >= 20) queries.insert(queries.end(), vectors.end() - 2, vectors.end());
+    vectors.resize(400);
+    Insert(vectors);
+    // The second 20 topics replace the first.
+    Delete([&](Number number) { return number + 8'000 < live_.end(); });
+    Clean(Cleanup::kDead);
+  }
+  EXPECT_GE(Recall(queries, 32), 0.97);
+  const uint64_t list_count = updater_->Snapshot()->totals().list_count;
+
+  Delete([](Number number) { return number % 10 != 0; });
+  EXPECT_GE(Recall(queries, 32), 0.97);
+  Clean(Cleanup::kAllDead);
+  ExpectHasExactlyLiveNumbers();
+  EXPECT_GE(Recall(queries, 32), 0.97);
+  EXPECT_LT(updater_->Snapshot()->totals().list_count, list_count / 3);
+
+  Delete([](Number) { return true; });
+  Clean(Cleanup::kAllDead);
+  EXPECT_EQ(updater_->Snapshot()->totals().list_count, 1);
+  Insert(testing::ClusteredVectors(500, 64, 1));
+  ExpectHasExactlyLiveNumbers();
+}
+
+TEST_F(IvfTest, FiltersOfAnySelectivityKeepRecall) {
+  Create(Metric::kL2, 32);
+  Vectors vectors = testing::ClusteredVectors(12'050, 32, 1);
+  const Vectors queries = TakeQueries(&vectors);
+  Insert(vectors);
+  for (const Number divisor : {2, 10, 100}) {
+    NumberSet unrelated;
+    NumberSet far;
+    for (const auto& [number, vector] : source_->vectors) {
+      if (number % divisor == 0) unrelated.Add(number);
+      if (number % (divisor / 2) == 0 && vector[0] * queries[0][0] < 0) far.Add(number);
+    }
+    EXPECT_GE(Recall(queries, 64, &unrelated), 0.95) << divisor;
+    EXPECT_GE(Recall(queries, 64, &far), 0.95) << divisor;
+  }
+}
+
+TEST_F(IvfTest, CursorPagesThroughAllPoints) {
+  Create(Metric::kDot, 16);
+  Insert(testing::ClusteredVectors(2'000, 16, 1));
+  const std::vector<float> query = testing::ClusteredVectors(1, 16, 2)[0];
+  SearchOptions options{.k = 50, .ef = 256};
+  std::set<Number> seen;
+  for (std::vector<Hit> page; !(page = Search(query, options)).empty();) {
+    for (const Hit& hit : page) EXPECT_TRUE(seen.insert(hit.label).second);
+    options.after = {ScoreOf(metric_, page.back().distance), nullptr};
+  }
+  EXPECT_GE(seen.size(), 1'990);
+}
+
+TEST_F(IvfTest, RecommendsLikeAScan) {
+  Create(Metric::kCosine, 32);
+  const Vectors vectors = testing::ClusteredVectors(5'000, 32, 1);
+  Insert(vectors);
+  const ExampleScoring scoring{.kind = ExampleScoring::Kind::kBestScore,
+                               .positives = {{vectors[1]}, {vectors[2]}},
+                               .negatives = {{vectors[3]}}};
+  const auto find = [&](bool is_exact) {
+    std::set<Number> numbers;
+    const auto hits = SearchByExamples({updater_->Snapshot(), {}}, Scope(nullptr),
+                                       ExampleQuery({}, scoring), {.exact = is_exact});
+    for (const ScoredHit& hit : hits.value()) numbers.insert(hit.label);
+    return numbers;
+  };
+  const std::set<Number> exact = find(true);
+  const SearchTrace trace;
+  EXPECT_EQ(find(false), exact);
+  EXPECT_STREQ(trace.plan(), "ivf_from_examples");
+}
+
+TEST_F(IvfTest, EveryCheckpointLoadsAsItWasWritten) {
+  Create(Metric::kL2, 24, /*list_size_max=*/16);
+  Random random(1);
+  for (uint64_t round = 0; round < 40; ++round) {
+    const Vectors vectors = testing::ClusteredVectors(1 + random.Below(round % 8 ? 30 : 600), 24, round);
+    Insert(vectors);
+    Delete([&](Number) { return random.Below(round % 13 == 12 ? 2 : 50) == 0; });
+    Clean(static_cast<Cleanup>(random.Below(2) == 0 ? 0 : random.Below(5)));
+    Checkpoint();
+    const std::vector<Hit> hits = Search(vectors[0], {.ef = 16});
+    const auto tree = updater_->Snapshot();
+    // A crash leaves the files of a cleanup unlisted.
+    if (round % 2 == 0) Clean(Cleanup::kAllChunks);
+    updater_ = IvfUpdater::Open(options_, saved_).value();
+    const auto loaded = updater_->Snapshot();
+    ASSERT_EQ(Members(*loaded, loaded->root()), Members(*tree, tree->root()));
+    EXPECT_EQ(loaded->totals().chunk_count, tree->totals().chunk_count);
+    EXPECT_EQ(Search(vectors[0], {.ef = 16}), hits);
+  }
+}
+
+TEST_F(IvfTest, FilesHoldLittleGarbageAndNoneAfterErasure) {
+  Create(Metric::kL2, 32);
+  Insert(testing::ClusteredVectors(10'000, 32, 1));
+  const auto bytes_per_code = [&] {
+    Checkpoint();
+    uint64_t bytes = 0;
+    for (const IvfFilePtr& file : updater_->files()) bytes += file->code_bytes;
+    return static_cast<double>(bytes) / static_cast<double>(2 * source_->vectors.size());
+  };
+  const auto code_bytes = static_cast<double>(BytesPerCode(options_.context->space));
+  EXPECT_LT(bytes_per_code(), 3 * code_bytes);
+  Delete([](Number number) { return number % 2 == 0; });
+  Clean(Cleanup::kAllDead);
+  Clean(Cleanup::kAllGarbage);
+  EXPECT_LT(bytes_per_code(), 1.1 * code_bytes);
+  const std::filesystem::directory_iterator files(dir_.path());
+  EXPECT_EQ(std::distance(begin(files), end(files)), saved_.size());
+}
+
+TEST_F(IvfTest, DamagedCodesAreComputedAgain) {
+  Create(Metric::kL2, 32);
+  Vectors vectors = testing::ClusteredVectors(3'050, 32, 1);
+  const Vectors queries = TakeQueries(&vectors);
+  Insert(vectors);
+  Checkpoint();
+  for (const IndexFilePtr& file : saved_)
+    testing::WriteFile(file->path(), std::string(std::filesystem::file_size(file->path()), 'x'));
+  EXPECT_EQ(ReasonOf(IvfUpdater::Open(options_, saved_).status()), Reason::kCorruption);
+
+  EXPECT_GE(Recall(queries, 64), 0.98);
+  Clean(Cleanup::kFiles);
+  Checkpoint();
+  updater_ = IvfUpdater::Open(options_, saved_).value();
+  EXPECT_GE(Recall(queries, 64), 0.98);
+  for (const IvfFilePtr& file : updater_->files()) EXPECT_FALSE(file->is_damaged);
+}
+
+TEST_F(IvfTest, FailedReadIsNotCheckpointed) {
+  Create(Metric::kL2, 8);
+  Insert(testing::ClusteredVectors(48, 8, 1));
+  source_->error = Corruption("a test");
+  EXPECT_EQ(updater_->Insert({{49}, std::vector<float>(8)}, live_), source_->error);
+  EXPECT_EQ(updater_->Checkpoint().status(), source_->error);
+}
+
+}  // namespace
+}  // namespace vectron::index

@@ -1,0 +1,177 @@
+#include "index/ivf/ivf_tree.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "base/budget.h"
+
+namespace vectron::index {
+namespace {
+
+// To find n nodes, a search reads enough groups to see this many times n, and at least this many.
+constexpr size_t kSeenPerWanted = 8;
+constexpr size_t kGroupCountMin = 16;
+
+// The largest product in a node exceeds that of its centroid by about this share of what its radius
+// allows (optimistic routing: Bruch et al., 2024). Without it, long vectors would not be found.
+double OptimismOf(const IvfSpace& space) {
+  return std::min(1.0, 2 / std::sqrt(static_cast<double>(space.dimension())));
+}
+
+}  // namespace
+
+IvfNode EmptyIvfNode(const IvfSpace& space, uint32_t level) {
+  IvfNode node;
+  node.level = level;
+  node.centroid = std::make_shared<Centroid>(std::vector<float>(space.row_size()), 1.0);
+  node.chunks = {{.codes = JoinCodes(space, {})}};
+  return node;
+}
+
+StatusOr<std::vector<bool>> ReadRows(const IvfSpace& space, const VectorSource& source,
+                                     std::span<const IvfMember> members, std::vector<float>* rows) {
+  rows->resize(members.size() * space.row_size());
+  std::vector<VectorSource::Request> requests;
+  for (size_t i = 0; i < members.size(); ++i) {
+    requests.push_back({.label = members[i].number(),
+                        .vector = {&(*rows)[i * space.row_size()], space.dimension()}});
+  }
+  VECTRON_RETURN_IF_ERROR(source.Read(requests));
+  std::vector<bool> found;
+  std::vector<float> vector;
+  for (const VectorSource::Request& request : requests) {
+    found.push_back(request.is_found);
+    vector.assign(request.vector.begin(), request.vector.end());
+    if (!request.is_found) vector.assign(vector.size(), 0);
+    space.MakeRow(vector.data(), request.vector.data());
+  }
+  return found;
+}
+
+IvfTree::IvfTree(std::shared_ptr<const IvfContext> context) : context_(std::move(context)) {
+  Put(root_, std::make_shared<IvfNode>(EmptyIvfNode(space(), 0)));
+}
+
+std::shared_ptr<const IvfTree> IvfTree::Snapshot() {
+  ++version_;
+  return std::shared_ptr<const IvfTree>(new IvfTree(*this));
+}
+
+void IvfTree::Put(IvfNodeId id, std::shared_ptr<const IvfNode> node) {
+  while (id >= id_end()) pages_.push_back(std::make_shared<Page>(Page{version_, {}}));
+  std::shared_ptr<Page>& page = pages_[id / kPageSize];
+  if (page->version != version_) page = std::make_shared<Page>(Page{version_, page->nodes});
+  std::shared_ptr<const IvfNode>& place = page->nodes[id % kPageSize];
+  if (place != nullptr) Count(*place, -1);
+  place = std::move(node);
+  if (place != nullptr) Count(*place, 1);
+}
+
+void IvfTree::Change(IvfNodeId id, absl::FunctionRef<void(IvfNode&)> change) {
+  const auto changed = std::make_shared<IvfNode>(node(id));
+  change(*changed);
+  changed->members.shrink_to_fit();
+  changed->chunks.shrink_to_fit();
+  Put(id, changed);
+}
+
+void IvfTree::Count(const IvfNode& node, int sign) {
+  constexpr size_t kOverheadBytes = 128;  // Of the allocations and shared pointers.
+  const auto add = [sign](uint64_t& total, size_t count) {
+    total += static_cast<uint64_t>(sign) * count;
+  };
+  const IvfChunk& last = node.chunks.back();
+  const size_t resident_bytes = last.codes != nullptr ? last.codes->size() : 0;
+  add(totals_.memory_bytes, kOverheadBytes + sizeof(IvfNode) + sizeof(Centroid) +
+                                node.centroid->bytes().size() + resident_bytes +
+                                node.members.size() * sizeof(IvfMember) +
+                                node.chunks.size() * sizeof(IvfChunk));
+  if (node.level > 0) return;
+  add(totals_.list_count, 1);
+  add(totals_.chunk_count, node.chunks.size());
+  add(totals_.unsaved_bytes, resident_bytes);
+  size_t vector_count = 0;
+  for (const IvfMember member : node.members) vector_count += member.is_spilled() ? 0 : 1;
+  add(totals_.vector_count, vector_count);
+}
+
+// Vectors are clustered by distance even then, so that a list's codes are precise.
+bool IvfTree::SeeksProducts(Purpose purpose) const {
+  return purpose == Purpose::kSearch && space().metric() == Metric::kDot;
+}
+
+IvfTree::Match IvfTree::Compare(const Probe& probe, Purpose purpose, IvfNodeId id) const {
+  const Centroid& centroid = *node(id).centroid;
+  const double product = probe.ProductWith(centroid);
+  // The distance would favor the short centroids of diffuse lists.
+  if (space().metric() == Metric::kCosine)
+    return {centroid.norm() > 0 ? -product / centroid.norm() : 0, id, product};
+  if (!SeeksProducts(purpose)) return {probe.SquaredDistanceTo(centroid, product), id, product};
+  return {-product - OptimismOf(space()) * probe.norm() * node(id).radius, id, product};
+}
+
+std::vector<IvfTree::Match> IvfTree::Nearest(Probe& probe, Purpose purpose, uint32_t level,
+                                             size_t count) const {
+  if (level == node(root_).level) return {Compare(probe, purpose, root_)};
+  const size_t typical_size = context_->list_size_max * 2 / 3;
+  size_t group_count = std::max(kGroupCountMin, kSeenPerWanted * count / typical_size);
+  for (;; group_count *= 2) {
+    const std::vector<Match> groups = Nearest(probe, purpose, level + 1, group_count);
+    std::vector<Match> nearest = Descend(probe, purpose, groups, count);
+    if (nearest.size() == count || groups.size() < group_count) return nearest;
+  }
+}
+
+std::vector<IvfTree::Match> IvfTree::Descend(Probe& probe, Purpose purpose,
+                                             std::span<const Match> groups, size_t count) const {
+  const bool seeks_products = SeeksProducts(purpose);
+  const Probe::Measure measure = seeks_products || space().metric() == Metric::kCosine
+                                     ? Probe::Measure::kNegatedProduct
+                                     : Probe::Measure::kSquaredDistance;
+  const double optimism = OptimismOf(space()) * probe.norm();
+  // The root's centroid may be far from its members, so they are all compared exactly.
+  const bool is_root = groups.front().id == root_;
+  const size_t kept_max = is_root ? node(root_).members.size() : 3 * count + 16;
+  std::vector<std::pair<double, IvfNodeId>> bounds;
+  double limit = HUGE_VAL;
+  for (const Match& match : groups) {
+    const IvfNode& group = node(match.id);
+    ChargeWork(group.members.size() * 2 * work::kStep);
+    const Probe::Estimates* const estimates =
+        is_root ? nullptr
+                : &probe.Estimate(measure, *group.centroid, match.product, group.chunks[0].codes);
+    for (size_t i = 0; i < group.members.size(); ++i) {
+      double bound = is_root ? -HUGE_VAL : estimates->values[i] - estimates->errors[i];
+      if (seeks_products) bound -= optimism * node(group.members[i].node()).radius;
+      if (bound < limit) bounds.emplace_back(bound, group.members[i].node());
+    }
+    if (bounds.size() <= (&match == &groups.back() ? kept_max : kept_max * 3 / 2)) continue;
+    std::nth_element(bounds.begin(), bounds.begin() + static_cast<ptrdiff_t>(kept_max), bounds.end());
+    limit = bounds[kept_max].first;
+    bounds.resize(kept_max);
+  }
+  if (!is_root) std::sort(bounds.begin(), bounds.end());
+  const size_t compared_max = bounds.size();
+  ChargeWork(compared_max * work::DistanceCost(space().row_size()));
+
+  std::vector<Match> nearest;  // A heap with the farthest on top.
+  for (size_t i = 0; i < compared_max; ++i) {
+    if (nearest.size() == count && bounds[i].first > nearest.front().key) break;
+    // Each step of the way to a centroid's bytes is a cache miss.
+    if (i + 3 < compared_max) {
+      __builtin_prefetch(Find(bounds[i + 3].second));
+      __builtin_prefetch(node(bounds[i + 2].second).centroid.get());
+      const std::string& bytes = node(bounds[i + 1].second).centroid->bytes();
+      for (size_t at = 0; at < bytes.size(); at += 64) __builtin_prefetch(&bytes[at]);
+    }
+    nearest.push_back(Compare(probe, purpose, bounds[i].second));
+    std::push_heap(nearest.begin(), nearest.end());
+    if (nearest.size() <= count) continue;
+    std::pop_heap(nearest.begin(), nearest.end());
+    nearest.pop_back();
+  }
+  std::sort_heap(nearest.begin(), nearest.end());
+  return nearest;
+}
+
+}  // namespace vectron::index

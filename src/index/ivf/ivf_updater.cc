@@ -1,0 +1,160 @@
+#include "index/ivf/ivf_updater.h"
+
+#include <absl/container/flat_hash_map.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "base/coverage_mark.h"
+#include "index/ivf/ivf_files.h"
+
+namespace vectron::index {
+namespace {
+
+// A checkpoint should add a few codes to each list, or else it would only make tiny chunks.
+constexpr uint64_t kBufferBytesPerVector = 8;
+// A chunk is merged with the later ones if these are this many times as large, as segments are.
+constexpr size_t kChunkMergeFactor = 3;
+constexpr size_t kUnmergedChunksMax = 3;
+// A list is cleaned if more than this fraction of its members are dead.
+constexpr size_t kDeadDivisor = 8;
+// A search opens each file that it reads from, so there should not be many.
+constexpr size_t kFileCountTarget = 64;
+
+}  // namespace
+
+StatusOr<std::unique_ptr<IvfUpdater>> IvfUpdater::Open(Options options,
+                                                       std::span<const IndexFilePtr> files) {
+  std::vector<IvfFilePtr> loaded;
+  VECTRON_ASSIGN_OR_RETURN(IvfTree tree, LoadIvfTree(options.context, files, &loaded));
+  return std::unique_ptr<IvfUpdater>(
+      new IvfUpdater(std::move(options), std::move(tree), std::move(loaded)));
+}
+
+IvfUpdater::IvfUpdater(Options options, IvfTree tree, std::vector<IvfFilePtr> files)
+    : options_(std::move(options)),
+      writer_(std::move(tree), options_.source),
+      files_(std::move(files)) {}
+
+Status IvfUpdater::Insert(const IvfBatch& batch, const LiveNumbers& live) {
+  for (size_t i = 0; i < batch.numbers.size() && failure_.ok(); ++i) {
+    if (IsKnownDead(live, batch.numbers[i])) continue;
+    failure_ = writer_.Insert(batch.numbers[i], &batch.values[i * tree().space().dimension()], live);
+  }
+  return failure_;
+}
+
+uint64_t IvfUpdater::BufferBytes() const {
+  return std::max(options_.buffer_bytes, kBufferBytesPerVector * tree().totals().vector_count);
+}
+
+bool IvfUpdater::IsBufferFull() const { return tree().totals().unsaved_bytes >= BufferBytes(); }
+
+Status IvfUpdater::Write(std::vector<IvfNodeId> ids) {
+  std::erase_if(ids, [this](IvfNodeId id) {
+    return tree().Find(id) == nullptr || tree().node(id).chunks.back().file != nullptr;
+  });
+  VECTRON_ASSIGN_OR_RETURN(IndexFilePtr file, options_.new_file());
+  VECTRON_ASSIGN_OR_RETURN(IvfFilePtr written,
+                           WriteIvfFile(std::move(file), ids, options_.runtime, &writer_.tree()));
+  files_.push_back(std::move(written));
+  return OkStatus();
+}
+
+StatusOr<std::vector<IvfFilePtr>> IvfUpdater::Checkpoint() {
+  VECTRON_RETURN_IF_ERROR(failure_);
+  std::vector<IvfNodeId> ids(tree().id_end());
+  for (IvfNodeId id = 0; id < ids.size(); ++id) ids[id] = id;
+  VECTRON_RETURN_IF_ERROR(Write(std::move(ids)));
+  has_cleaned_ = false;
+  const std::vector<std::optional<uint64_t>> used = MeasureFiles();
+  std::vector<IvfFilePtr> kept;
+  for (size_t i = 0; i < files_.size(); ++i) {
+    // The last one names the root.
+    if (used[i].has_value() || i + 1 == files_.size()) kept.push_back(files_[i]);
+  }
+  return files_ = std::move(kept);
+}
+
+std::vector<std::optional<uint64_t>> IvfUpdater::MeasureFiles() const {
+  absl::flat_hash_map<const IvfFile*, uint64_t> counts;
+  for (IvfNodeId id = 0; id < tree().id_end(); ++id) {
+    if (tree().Find(id) == nullptr) continue;
+    for (const IvfChunk& chunk : tree().node(id).chunks) counts[chunk.file.get()] += chunk.count;
+  }
+  std::vector<std::optional<uint64_t>> used(files_.size());
+  for (size_t i = 0; i < files_.size(); ++i) {
+    if (const auto found = counts.find(files_[i].get()); found != counts.end())
+      used[i] = found->second * BytesPerCode(tree().space());
+  }
+  return used;
+}
+
+void IvfUpdater::PlanCleanup(Cleanup cleanup, const LiveNumbers& live) {
+  cleanup_ = cleanup;
+  evacuated_.clear();
+  planned_.clear();
+  if (!failure_.ok()) return;
+  const std::vector<std::optional<uint64_t>> used = MeasureFiles();
+  std::vector<std::pair<uint64_t, uint64_t>> kept;
+  for (size_t i = 0; i < files_.size(); ++i) {
+    const IvfFile& file = *files_[i];
+    if (!used[i].has_value()) continue;
+    const bool is_wasteful =
+        *used[i] < (cleanup == Cleanup::kAllGarbage ? file.code_bytes : file.code_bytes / 3);
+    is_wasteful || file.is_damaged ? void(evacuated_.insert(file.cache_owner))
+                                   : kept.push_back({*used[i], file.cache_owner});
+  }
+  std::sort(kept.rbegin(), kept.rend());
+  for (size_t i = kFileCountTarget; i < kept.size() && kept.size() > 2 * kFileCountTarget; ++i)
+    evacuated_.insert(kept[i].second);
+  for (IvfNodeId id = tree().id_end(); id-- > 0;) {
+    if (tree().Find(id) != nullptr && FirstChunkToRewrite(tree().node(id), live).has_value())
+      planned_.push_back(id);
+  }
+}
+
+std::optional<size_t> IvfUpdater::FirstChunkToRewrite(const IvfNode& node,
+                                                      const LiveNumbers& live) const {
+  if (cleanup_ == Cleanup::kAllChunks && node.chunks.size() > 1) return 0;
+  if (node.level == 0 && cleanup_ != Cleanup::kFiles && cleanup_ != Cleanup::kAllGarbage) {
+    size_t dead_count = 0;
+    for (const IvfMember member : node.members) dead_count += IsKnownDead(live, member.number());
+    if (dead_count > (cleanup_ == Cleanup::kAllDead ? 0 : node.members.size() / kDeadDivisor))
+      return 0;
+  }
+  size_t later_count = node.members.size();
+  for (size_t i = 0; i < node.chunks.size(); ++i) {
+    const IvfChunk& chunk = node.chunks[i];
+    later_count -= chunk.count;
+    if (chunk.file != nullptr && evacuated_.contains(chunk.file->cache_owner)) return i;
+    if (node.chunks.size() - i > kUnmergedChunksMax &&
+        later_count >= kChunkMergeFactor * chunk.count) {
+      return i;
+    }
+  }
+  return std::nullopt;
+}
+
+Status IvfUpdater::CleanSome(const LiveNumbers& live) {
+  VECTRON_RETURN_IF_ERROR(failure_);
+  const uint64_t code_bytes = 2 * tree().totals().vector_count * BytesPerCode(tree().space());
+  const uint64_t end_bytes = tree().totals().unsaved_bytes +
+                             std::max(options_.buffer_bytes / 2, code_bytes / kFileCountTarget);
+  std::vector<IvfNodeId> ids;
+  for (; has_plan() && tree().totals().unsaved_bytes < end_bytes; planned_.pop_back()) {
+    // The node may have changed since it was planned, and so may the meaning of its id.
+    const IvfNode* const node = tree().Find(planned_.back());
+    const std::optional<size_t> first = node ? FirstChunkToRewrite(*node, live) : std::nullopt;
+    if (!first.has_value()) continue;
+    CoverageMark("ivf_list_rewritten");
+    has_cleaned_ = true;
+    failure_ = writer_.Consolidate(ids.emplace_back(planned_.back()), *first, live);
+    VECTRON_RETURN_IF_ERROR(failure_);
+  }
+  const Status written = ids.empty() ? OkStatus() : Write(std::move(ids));
+  if (!written.ok()) planned_.clear();
+  return written;
+}
+
+}  // namespace vectron::index

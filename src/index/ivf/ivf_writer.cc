@@ -1,0 +1,377 @@
+#include "index/ivf/ivf_writer.h"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+
+#include "base/check.h"
+#include "base/coverage_mark.h"
+#include "index/ivf/ivf_files.h"
+
+namespace vectron::index {
+namespace {
+
+using Match = IvfTree::Match;
+constexpr IvfTree::Purpose kInsertion = IvfTree::Purpose::kInsertion;
+
+constexpr size_t kSecondListCandidates = 12;
+// A list with less than this fraction of the maximum size is dissolved.
+constexpr size_t kSmallListDivisor = 8;
+// Splits and reassignments cause each other, for near-duplicates without end. So only the first few
+// splits after a change reassign.
+constexpr int kReassigningSplitsMax = 4;
+constexpr int kTwoMeansRounds = 4;
+
+size_t PositionOf(const IvfNode& node, Number number) {
+  const auto found = std::find_if(node.members.begin(), node.members.end(),
+                                  [number](IvfMember member) { return member.number() == number; });
+  return static_cast<size_t>(found - node.members.begin());
+}
+
+}  // namespace
+
+IvfWriter::IvfWriter(IvfTree tree, std::shared_ptr<const VectorSource> source)
+    : tree_(std::move(tree)),
+      space_(tree_.space()),
+      size_max_(tree_.context().list_size_max),
+      source_(std::move(source)),
+      groups_(tree_.id_end()) {
+  for (IvfNodeId id = tree_.id_end(); id-- > 0;) {
+    const IvfNode* const node = tree_.Find(id);
+    if (node == nullptr) free_ids_.push_back(id);
+    if (node == nullptr || node->level == 0) continue;
+    for (const IvfMember member : node->members) groups_[member.node()] = id;
+  }
+}
+
+Status IvfWriter::Insert(Number number, const float* vector, const LiveNumbers& live) {
+  VECTRON_CHECK(number <= IvfMember::kNumberMax);
+  std::vector<float> row(space_.row_size());
+  space_.MakeRow(vector, row.data());
+  Probe probe(&space_, row.data());
+  const std::vector<Match> nearest = tree_.Nearest(probe, kInsertion, 0, kSecondListCandidates);
+  Append(nearest[0].id, {IvfMember(number), row.data()});
+  if (nearest.size() > 1) {
+    Append(ChooseSecondList(row.data(), probe, nearest),
+           {IvfMember(number, /*is_spilled=*/true), row.data()});
+  }
+  return SplitFullNodes(live);
+}
+
+// A query misses the first list if it points along the residual. So the second is a near one whose
+// residual points elsewhere (SOAR: Sun et al., NeurIPS 2023).
+IvfNodeId IvfWriter::ChooseSecondList(const float* row, const Probe& probe,
+                                      std::span<const Match> nearest) const {
+  const auto centroid_of = [this](const Match& match) -> const Centroid& {
+    return *tree_.node(match.id).centroid;
+  };
+  const auto stretch_of = [&](const Match& match) {
+    const double norm = centroid_of(match).norm();
+    return space_.metric() == Metric::kCosine && norm > 0 ? match.product / norm / norm : 1;
+  };
+  std::vector<float> residual = centroid_of(nearest[0]).Decode();
+  std::transform(residual.begin(), residual.end(), row, residual.begin(),
+                 [stretch = static_cast<float>(stretch_of(nearest[0]))](float c, float x) {
+                   return x - stretch * c;
+                 });
+  space_.ScaleToUnit(residual.data());
+  const Probe direction(&space_, residual.data());
+  const double along = space_.Product(residual.data(), row);
+  Match best{HUGE_VAL, nearest[1].id};
+  for (const Match& match : nearest.subspan(1)) {
+    const Centroid& centroid = centroid_of(match);
+    const double square = space_.metric() == Metric::kCosine
+                              ? match.key * std::abs(match.key)
+                              : probe.SquaredDistanceTo(centroid, match.product);
+    const double parallel = along - stretch_of(match) * direction.ProductWith(centroid);
+    best = std::min(best, Match{square + parallel * parallel, match.id});
+  }
+  return best.id;
+}
+
+std::vector<float> IvfWriter::RowOf(IvfNodeId id) const {
+  std::vector<float> row = tree_.node(id).centroid->Decode();
+  if (space_.metric() == Metric::kCosine) space_.ScaleToUnit(row.data());
+  return row;
+}
+
+void IvfWriter::Append(IvfNodeId id, Entry entry) {
+  tree_.Change(id, [&](IvfNode& node) {
+    PagePtr codes = EncodeRows(space_, *node.centroid, {&entry.row, 1});
+    node.radius = std::max(node.radius, ResidualNormOf(space_, codes, 0));
+    const IvfChunk last = node.chunks.back();
+    if (last.codes != nullptr || last.count == 0) node.chunks.pop_back();
+    if (last.codes != nullptr)
+      codes = JoinCodes(space_, {{{last.codes, 0, last.count}, {codes, 0, 1}}});
+    node.chunks.push_back({CodeCountOf(space_, codes), codes});
+    node.members.push_back(entry.member);
+  });
+  const IvfNode& node = tree_.node(id);
+  if (node.level > 0) groups_[entry.member.node()] = id;
+  WidenGroups(node.level > 0 ? entry.member.node() : id);
+  if (tree_.node(id).members.size() > size_max_) full_ids_.push_back(id);
+}
+
+void IvfWriter::AppendToNearest(uint32_t level, Entry entry) {
+  Probe probe(&space_, entry.row);
+  const std::vector<Match> nearest = tree_.Nearest(probe, kInsertion, level, level == 0 ? 2 : 1);
+  const IvfNode& first = tree_.node(nearest.front().id);
+  const bool has_twin = PositionOf(first, entry.member.number()) < first.members.size();
+  Append(has_twin ? nearest.back().id : nearest.front().id, entry);
+}
+
+void IvfWriter::WidenGroups(IvfNodeId id) {
+  if (space_.metric() != Metric::kDot) return;  // Only a search for products uses the radii.
+  for (; id != tree_.root(); id = groups_[id]) {
+    const IvfNode& group = tree_.node(groups_[id]);
+    const float radius =
+        std::hypot(tree_.node(id).radius, ResidualNormOf(space_, group.chunks[0].codes, PositionOf(group, id)));
+    if (radius <= group.radius) return;
+    tree_.Change(groups_[id], [radius](IvfNode& node) {
+      node.radius = radius;
+      node.chunks[0].file = nullptr;
+    });
+  }
+}
+
+IvfNodeId IvfWriter::Allocate(IvfNode node) {
+  if (free_ids_.empty()) {
+    free_ids_.push_back(static_cast<IvfNodeId>(groups_.size()));
+    groups_.emplace_back();
+  }
+  const IvfNodeId id = free_ids_.back();
+  free_ids_.pop_back();
+  tree_.Put(id, std::make_shared<IvfNode>(std::move(node)));
+  return id;
+}
+
+void IvfWriter::Free(IvfNodeId id) {
+  tree_.Put(id, nullptr);
+  free_ids_.push_back(id);
+}
+
+void IvfWriter::Remove(IvfNodeId id) {
+  Free(id);
+  const IvfNodeId group = groups_[id];
+  if (tree_.node(group).members.size() == 1) return Remove(group);
+  tree_.Change(group, [&](IvfNode& node) {
+    const size_t position = PositionOf(node, id);
+    const IvfChunk old = node.chunks[0];
+    node.chunks[0] = {
+        old.count - 1,
+        JoinCodes(space_, {{{old.codes, 0, position}, {old.codes, position + 1, old.count}}})};
+    node.members.erase(node.members.begin() + static_cast<ptrdiff_t>(position));
+  });
+  for (;;) {
+    const IvfNodeId root = tree_.root();
+    if (tree_.node(root).level == 0 || tree_.node(root).members.size() > 1) return;
+    tree_.set_root(tree_.node(root).members[0].node());
+    Free(root);
+  }
+}
+
+Status IvfWriter::SplitFullNodes(const LiveNumbers& live) {
+  for (int split_count = 0; !full_ids_.empty();) {
+    const IvfNodeId id = full_ids_.back();
+    full_ids_.pop_back();
+    const IvfNode* const node = tree_.Find(id);
+    if (node == nullptr || node->members.size() <= size_max_) continue;
+    CoverageMark("ivf_list_split");
+    VECTRON_RETURN_IF_ERROR(Recluster(id, split_count++ < kReassigningSplitsMax, live));
+  }
+  return OkStatus();
+}
+
+StatusOr<std::vector<IvfWriter::Entry>> IvfWriter::ReadEntries(const IvfNode& node,
+                                                               const LiveNumbers& live,
+                                                               std::vector<float>* rows) const {
+  std::vector<IvfMember> members = node.members;
+  std::vector<bool> found(members.size(), true);
+  if (node.level == 0) {
+    std::erase_if(members, [&](IvfMember member) { return IsKnownDead(live, member.number()); });
+    VECTRON_ASSIGN_OR_RETURN(found, ReadRows(space_, *source_, members, rows));
+  } else {
+    for (const IvfMember member : members) {
+      const std::vector<float> row = RowOf(member.node());
+      rows->insert(rows->end(), row.begin(), row.end());
+    }
+  }
+  std::vector<Entry> entries;
+  for (size_t i = 0; i < members.size(); ++i) {
+    if (found[i]) entries.push_back({members[i], &(*rows)[i * space_.row_size()]});
+  }
+  return entries;
+}
+
+Status IvfWriter::Recluster(IvfNodeId id, bool may_reassign, const LiveNumbers& live) {
+  const uint32_t level = tree_.node(id).level;
+  std::vector<float> rows;
+  VECTRON_ASSIGN_OR_RETURN(std::vector<Entry> entries, ReadEntries(tree_.node(id), live, &rows));
+  std::vector<Entry> reassigned;
+  if (entries.size() <= size_max_ / kSmallListDivisor) {
+    CoverageMark("ivf_list_dissolved");
+    reassigned = std::move(entries);
+    id == tree_.root() ? tree_.Put(id, std::make_shared<IvfNode>(EmptyIvfNode(space_, 0)))
+                       : Remove(id);
+  } else {
+    if (id == tree_.root()) {
+      tree_.set_root(Allocate(EmptyIvfNode(space_, level + 1)));
+      Append(tree_.root(), {IvfMember(id), RowOf(id).data()});
+    }
+    const std::span<Entry> all = entries;
+    const size_t cut = all.size() > size_max_ / 4 * 3 ? Bisect(all) : 0;
+    for (const std::span<Entry> part : {all.first(cut), all.subspan(cut)}) {
+      if (!part.empty()) Found(id, part, may_reassign ? &reassigned : nullptr);
+    }
+    Remove(id);
+  }
+  for (const Entry& entry : reassigned) AppendToNearest(level, entry);
+  return OkStatus();
+}
+
+std::vector<float> IvfWriter::MeanOf(std::span<const Entry> entries) const {
+  // Spilled members are not near the list's own, and would pull all centroids together.
+  const auto weight_of = [](const Entry& entry) { return entry.member.is_spilled() ? 0.25f : 1; };
+  float total = 0;
+  for (const Entry& entry : entries) total += weight_of(entry);
+  // Adding up differences keeps the digits of rows that are far from the origin.
+  const float* const first = entries[0].row;
+  std::vector<float> mean(space_.row_size());
+  for (const Entry& entry : entries) {
+    const float weight = weight_of(entry) / total;
+    for (size_t d = 0; d < mean.size(); ++d) mean[d] += weight * (entry.row[d] - first[d]);
+  }
+  for (size_t d = 0; d < mean.size(); ++d) mean[d] += first[d];
+  return mean;
+}
+
+// Two-means, where each cluster gets at least a quarter. So even equal vectors are divided.
+size_t IvfWriter::Bisect(std::span<Entry> entries) const {
+  const size_t count = entries.size();
+  size_t cut = count / 2;
+  std::vector<float> low(entries.front().row, entries.front().row + space_.row_size());
+  std::vector<float> high(entries.back().row, entries.back().row + space_.row_size());
+  std::vector<float> axis(space_.row_size());
+  std::vector<std::pair<float, Entry>> projected(count);
+  for (int round = 0; round < kTwoMeansRounds; ++round) {
+    if (round > 0) {
+      low = MeanOf(entries.first(cut));
+      high = MeanOf(entries.subspan(cut));
+    }
+    if (space_.metric() == Metric::kCosine) {
+      space_.ScaleToUnit(low.data());
+      space_.ScaleToUnit(high.data());
+    }
+    std::transform(high.begin(), high.end(), low.begin(), axis.begin(), std::minus());
+    const bool has_axis = space_.ScaleToUnit(axis.data()) > 0;
+    const float middle =
+        (space_.Product(axis.data(), low.data()) + space_.Product(axis.data(), high.data())) / 2;
+    size_t low_count = 0;
+    for (size_t i = 0; i < count; ++i) {
+      projected[i] = {space_.Product(axis.data(), entries[i].row), entries[i]};
+      low_count += projected[i].first < middle ? 1 : 0;
+    }
+    std::stable_sort(projected.begin(), projected.end(),
+                     [](const auto& a, const auto& b) { return a.first < b.first; });
+    for (size_t i = 0; i < count; ++i) entries[i] = projected[i].second;
+    if (round > 0 && has_axis) cut = std::clamp(low_count, count / 4, count - count / 4);
+  }
+  return cut;
+}
+
+void IvfWriter::Found(IvfNodeId old, std::span<const Entry> entries,
+                      std::vector<Entry>* reassigned) {
+  const std::vector<float> mean = MeanOf(entries);
+  // Returns the distance of each entry from a centroid, in the order in which insertions see them.
+  std::vector<float> difference(mean.size());
+  const auto distances_from = [&](std::vector<float> center) {
+    if (space_.metric() == Metric::kCosine) space_.ScaleToUnit(center.data());
+    std::vector<double> distances;
+    for (const Entry& entry : entries) {
+      std::transform(center.begin(), center.end(), entry.row, difference.begin(), std::minus());
+      distances.push_back(space_.NormOfRow(difference.data()));
+    }
+    return distances;
+  };
+  const std::vector<double> before = distances_from(tree_.node(old).centroid->Decode());
+  const std::vector<double> after = distances_from(mean);
+  std::vector<double> sorted = after;
+  std::sort(sorted.begin(), sorted.end());
+
+  IvfNode node;
+  node.level = tree_.node(old).level;
+  node.centroid = std::make_shared<Centroid>(mean, sorted[sorted.size() / 4]);
+  std::vector<const float*> rows;
+  for (size_t i = 0; i < entries.size(); ++i) {
+    const IvfMember member = entries[i].member;
+    node.founder_end = std::max(node.founder_end, member.number() + 1);
+    // The nearest one stays, so that the node is not empty.
+    if (reassigned != nullptr && !member.is_spilled() && after[i] > std::max(before[i], sorted[0])) {
+      reassigned->push_back(entries[i]);
+    } else {
+      node.members.push_back(member);
+      rows.push_back(entries[i].row);
+    }
+  }
+  node.members.shrink_to_fit();
+  node.founder_count = static_cast<uint32_t>(rows.size());
+  node.chunks = {{rows.size(), EncodeRows(space_, *node.centroid, rows)}};
+  for (size_t i = 0; i < rows.size(); ++i) {
+    const float below = node.level > 0 ? tree_.node(node.members[i].node()).radius : 0;
+    node.radius = std::max(node.radius, std::hypot(ResidualNormOf(space_, node.chunks[0].codes, i), below));
+  }
+
+  const IvfNodeId id = Allocate(std::move(node));
+  const IvfNode& founded = tree_.node(id);
+  for (const IvfMember member : founded.members) {
+    if (founded.level > 0) groups_[member.node()] = id;
+  }
+  if (founded.members.size() > size_max_) full_ids_.push_back(id);
+  AppendToNearest(founded.level + 1, {IvfMember(id), RowOf(id).data()});
+}
+
+Status IvfWriter::Consolidate(IvfNodeId id, size_t first_chunk, const LiveNumbers& live) {
+  const IvfNode& old = tree_.node(id);
+  if (old.level > 0) {
+    tree_.Change(id, [](IvfNode& node) { node.chunks[0].file = nullptr; });
+    return OkStatus();
+  }
+  size_t live_count = 0;
+  size_t founder_count = 0;
+  for (const IvfMember member : old.members) {
+    if (IsKnownDead(live, member.number())) continue;
+    ++live_count;
+    founder_count += member.number() < old.founder_end ? 1 : 0;
+  }
+  // This also erases a centroid that tells more of deleted vectors than of live ones.
+  if (live_count < old.members.size() &&
+      (live_count <= size_max_ / kSmallListDivisor || 2 * founder_count < old.founder_count)) {
+    VECTRON_RETURN_IF_ERROR(Recluster(id, /*may_reassign=*/true, live));
+    return SplitFullNodes(live);
+  }
+
+  std::vector<IvfChunkRef> refs;
+  AppendChunkRefs(old, &refs);
+  refs.erase(refs.begin(), refs.begin() + static_cast<ptrdiff_t>(first_chunk));
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<PagePtr> codes,
+                           ReadChunks(tree_.context(), *source_, refs, IvfCaching::kBypass));
+  tree_.Change(id, [&](IvfNode& node) {
+    node.members.resize(refs[0].first_member);
+    std::vector<CodeRange> ranges;
+    for (size_t r = 0; r < refs.size(); ++r) {
+      for (size_t i = 0; i < old.chunks[refs[r].chunk].count; ++i) {
+        const IvfMember member = old.members[refs[r].first_member + i];
+        if (IsKnownDead(live, member.number())) continue;
+        node.members.push_back(member);
+        if (ranges.empty() || ranges.back().codes != codes[r] || ranges.back().end != i)
+          ranges.push_back({codes[r], i, i});
+        ++ranges.back().end;
+      }
+    }
+    node.chunks.resize(first_chunk);
+    node.chunks.push_back({node.members.size() - refs[0].first_member, JoinCodes(space_, ranges)});
+  });
+  return OkStatus();
+}
+
+}  // namespace vectron::index
