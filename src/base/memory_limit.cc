@@ -14,6 +14,7 @@
 
 #include "base/coverage_mark.h"
 #include "base/logging.h"
+#include "base/retry_window.h"
 
 namespace vectron {
 namespace {
@@ -96,10 +97,8 @@ uint64_t MemoryLimit::GrowthBytesLeft() const {
 Status MemoryLimit::CheckGrowth(uint64_t bytes) const {
   if (bytes < GrowthBytesLeft()) return OkStatus();
   CoverageMark("short_of_memory");
-  if (is_freeing_ && bytes < critical_bytes_ - high_watermark_bytes_) {
-    return MakeError(Reason::kOverloaded, "memory is being freed for new data",
-                     {{"retry_after_ms", "100"}});
-  }
+  if (is_freeing_ && bytes < critical_bytes_ - high_watermark_bytes_)
+    return RecoveringError("memory is being freed for new data");
   const uint64_t recovery_mib = recovery_reserved_bytes_ >> 20;
   const std::string recovery_note =
       recovery_mib == 0 ? std::string()

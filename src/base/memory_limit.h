@@ -48,7 +48,7 @@ class MemoryLimit {
   // until the pressure would become kCritical. At higher pressure, it is 0. Memory reserved with
   // UpdateRecoveryMemoryReservation counts as used.
   uint64_t GrowthBytesLeft() const;
-  // Fails unless `bytes` is less than GrowthBytesLeft: with OVERLOADED, which callers retry, if
+  // Fails unless `bytes` is less than GrowthBytesLeft: with UNAVAILABLE, which callers retry, if
   // memory is about to be freed, and otherwise with MEMORY_FULL.
   Status CheckGrowth(uint64_t bytes) const;
   void set_is_freeing(bool is_freeing) { is_freeing_ = is_freeing; }

@@ -18,7 +18,7 @@ class IndexChooser {
   // `memory` must outlive this object.
   explicit IndexChooser(const MemoryLimit* memory) : memory_(*memory) {}
 
-  // Call about once a second. Returns whether a move is going to free memory.
+  // Call about once a second. Returns whether a move frees memory, or can once that is short.
   bool Update(std::span<const HostedShardPtr> shards, TimePoint now);
 
  private:

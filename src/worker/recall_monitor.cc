@@ -236,8 +236,8 @@ void RecallMonitor::Calibrate(const Sample& sample) {
     for (size_t rung = 0; rung < recalls.size() && expected > 0; ++rung) {
       const uint32_t ef = RecallTuner::EfOfRung(rung);
       if (ef >= sample.reference_ef) break;
-      // No search has an ef below k.
-      if (rung > 0 && ef <= sample.query.k) {
+      // No graph search has an ef below k.
+      if (rung > 0 && ef <= sample.query.k && !sample.is_ivf) {
         recalls[rung] = recalls[rung - 1];
         continue;
       }

@@ -19,7 +19,7 @@ constexpr std::chrono::milliseconds kUnloadPeriod{250};
 constexpr std::chrono::seconds kListPeriod{1};
 constexpr std::chrono::seconds kMakeRoomTimeout{5};
 constexpr std::chrono::seconds kUnloadRetryDelay{30};
-// On a full node, writes wait this long for a shard to become idle.
+// On a full node, writes wait this long for a shard to become idle, or for a move to begin.
 constexpr std::chrono::seconds kReliefTimeout{2};
 // Background work may take several calls, such as those of a backup.
 constexpr std::chrono::seconds kBackgroundIdleTime{2};
@@ -97,17 +97,9 @@ void Unloader::Run() {
 void Unloader::UpdateIsFreeing(TimePoint now) {
   MemoryLimit& memory = *environment_.memory;
   if (!chooser_.has_value()) chooser_.emplace(&memory);
-  const std::vector<HostedShardPtr> shards = environment_.table->All();
-  const bool is_moving = chooser_->Update(shards, now);
+  const bool is_moving = chooser_->Update(environment_.table->All(), now);
   if (memory.GrowthBytesLeft() > 0) relieved_at_ = now;
-  // The collection that was used last stays, so another one must be loaded.
-  const std::string* name = nullptr;
-  const bool has_others = std::any_of(shards.begin(), shards.end(), [&](const HostedShardPtr& hosted) {
-    if (hosted->shard->usage().residency == shard::Residency::kUnloaded) return false;
-    if (name == nullptr) name = &hosted->collection->name;
-    return *name != hosted->collection->name;
-  });
-  memory.set_is_freeing(is_moving || (has_others && now < relieved_at_ + kReliefTimeout));
+  memory.set_is_freeing(is_moving || now < relieved_at_ + kReliefTimeout);
 }
 
 Duration Unloader::IdleTimeMin(uint64_t wanted_bytes) const {

@@ -70,8 +70,8 @@ class Unloader {
   const Environment environment_;
   prometheus::Counter& unload_count_;
   std::map<ShardId, TimePoint> retry_at_;  // After errors. For the thread.
-  // For the thread: when memory was last not full or a shard left, and what is left to try.
-  TimePoint relieved_at_;
+  // For the thread.
+  TimePoint relieved_at_;  // When memory was last not full, or a shard left.
   std::optional<IndexChooser> chooser_;
   std::atomic<bool> is_stopping_{false};
 

@@ -120,7 +120,7 @@ def test_kind_changes_online_and_survives_split_backup_and_erasure(make_server, 
     wait_for_index(server, "ivf", "pinned")
     assert recall(server, rows, queries) >= 0.95
 
-    server.admin("reshard", "c", "--shards", "2")
+    server.admin("reshard", "--collection=c", "--shards", "2")
     wait_until(lambda: server.call("GET", PATH)["vector_indexes"][""]["ivf_shards_count"] == 2)
     server.call("POST", "/backups", {"name": "b"})
     server.call("DELETE", PATH)
@@ -133,7 +133,7 @@ def test_kind_changes_online_and_survives_split_backup_and_erasure(make_server, 
     server.restart()
     before = files()
     server.call("POST", f"{PATH}/points/delete", {"points": list(range(100, 1_500))})
-    server.admin("compact", "c")
+    server.admin("compact", "--collection=c")
     assert before and not before.keys() & files().keys()
     assert recall(server, rows[:100], queries) >= 0.95
 

@@ -163,7 +163,7 @@ class Documents:
         changes += [self._set_payload, self._overwrite_payload, self._clear_payload]
         frequent = [self.insert, self._count, self._search] * 3 + [self._search_terms, self._index]
         self.operations = (frequent + changes) * 2 + [self.read_all]  # like those of Registers
-        self.operations += [self._insert_batch] * cluster.has_small_thresholds
+        self.operations += [self._insert_batch, self._change_kind] * cluster.has_small_thresholds
 
     def insert(self, node, count=6):
         points = []
@@ -194,7 +194,7 @@ class Documents:
         return all(self._count(node, each) for each in self._filters()) and self._search_terms(node)
 
     def check_graphs(self, node):
-        """Checks the recall of the graphs that `node` searches. Returns whether it searched them.
+        """Checks the recall of the graphs or lists of `node`. Returns whether it searched them.
 
         A search that cannot reach every point falls back to a scan, so this stays false for a graph
         that has come apart.
@@ -206,7 +206,7 @@ class Documents:
                 plans, recall = self._query(node, self._vector(), params)
                 if plans:
                     break
-            if plans != {"hnsw"}:
+            if not plans or plans - {"hnsw", "ivf"}:
                 return False
             recalls.append(recall)
         if (recall := statistics.mean(recalls[1:])) < self.RECALL_MIN:
@@ -216,6 +216,11 @@ class Documents:
     def _insert_batch(self, node):
         """Inserts enough points to be indexed in bulk."""
         return self.insert(node, 40)
+
+    def _change_kind(self, node):
+        """Has the shards replace their graphs by lists, or the reverse."""
+        body = {"hnsw_config": {"kind": self._rng.choice(["hnsw", "ivf", "ivf"])}}
+        return self._cluster.request(node, "PATCH", self.PATH, body).status == 200
 
     def _vector(self):
         return [self._rng.randrange(1_000) for _ in range(self.DIMENSION)]

@@ -101,6 +101,8 @@ def _create_collection(cluster, workload):
         "read_replicas": cluster.world.rng.choice([0, "all"]),
         **dict(workload.SETTINGS),
     }
+    kind = cluster.world.rng.choice(["auto", "ivf"])
+    body["hnsw_config"] = {"kind": kind, **body.get("hnsw_config", {})}
     cluster.world.wait_until(
         f"the creation of {workload.PATH}",
         lambda: (

@@ -3,6 +3,7 @@
 #include <absl/container/flat_hash_set.h>
 
 #include <algorithm>
+#include <bit>
 #include <cmath>
 #include <optional>
 #include <utility>
@@ -176,7 +177,7 @@ class IvfSearch {
     candidate_count_max_ = static_cast<size_t>(std::max<double>(4 * effort + 64, 2 * RescoredMin())) *
                            (options_.after.has_value() ? kCursorFactor : 1);
     const double size = static_cast<double>(SizeOf(scope_));
-    const double wanted = std::max(kCodesPerEffort * effort * std::sqrt(size), 8 * effort);
+    const double wanted = std::max(kCodesPerEffort * options_.ef * std::sqrt(size), 4 * effort);
     for (;; candidate_count_max_ *= 4) {
       MemoryCharge memory;
       VECTRON_RETURN_IF_ERROR(memory.Add(
@@ -201,12 +202,14 @@ class IvfSearch {
     visited_.clear();
     next_list_ = 0;
     dropped_bound_ = HUGE_VAL;
+    // A low ef asks for speed.
+    const int doublings_max = std::min(kDoublingsMax, static_cast<int>(std::bit_width(options_.ef / 8)));
     VECTRON_RETURN_IF_ERROR(ScanLists(probe, wanted / 2, /*round=*/0));
     for (int round = 1;; ++round, wanted *= 2) {
       VECTRON_RETURN_IF_ERROR(ScanLists(probe, wanted / 2, round));
       VECTRON_RETURN_IF_ERROR(Rescore());
       const bool is_done = hits_.size() == options_.k &&
-                           (round > kDoublingsMax || CountHitsOf(round) < kLateShareMin * options_.k);
+                           (round > doublings_max || CountHitsOf(round) < kLateShareMin * options_.k);
       if (is_done || visited_.size() == tree_.totals().list_count) return dropped_bound_ < threshold_;
     }
   }
@@ -234,7 +237,9 @@ class IvfSearch {
   // Covers the rounding errors of both sides of a comparison.
   static double SlackOf(double measure) { return 1e-6 * std::abs(measure); }
   double RescoredMin() const {
-    return std::min(double{options_.oversampling} * options_.k, static_cast<double>(SizeOf(scope_)));
+    const double count = std::max(double{options_.oversampling} * options_.k,
+                                  options_.ignore_codes ? 2.0 * options_.ef : 0);
+    return std::min(count, static_cast<double>(SizeOf(scope_)));
   }
 
   Status Add(Number number, const float* vector) {

@@ -163,7 +163,7 @@ TEST_P(IvfDatasetTest, FindsNeighborsInHardData) {
   for (size_t i = 0; i < 50; ++i) queries.emplace_back(data.Query(i).begin(), data.Query(i).end());
   Insert(vectors);
   ExpectHasExactlyLiveNumbers();
-  EXPECT_GE(Recall(queries, 32), 0.94) << name;
+  EXPECT_GE(Recall(queries, 64), 0.95) << name;
 }
 
 INSTANTIATE_TEST_SUITE_P(All, IvfDatasetTest,
