@@ -145,7 +145,9 @@ def measure(arguments, directory):
             server.start()
             field = {"size": corpus.base.shape[1], "distance": "Cosine"}
             settings = {"hnsw_config": {"kind": arguments.kind}}
-            server.call("PUT", PATH, {"vectors": field | {"datatype": arguments.datatype}} | settings)
+            server.call(
+                "PUT", PATH, {"vectors": field | {"datatype": arguments.datatype}} | settings
+            )
             for first, end in zip([0, *arguments.counts], arguments.counts):
                 result[f"{end:,}"] = measure_stage(server, corpus, first, end)
                 print_status(f"{end:,}: {result[f'{end:,}']}")

@@ -22,8 +22,8 @@ class VectorSource {
   struct Request {
     uint64_t label = 0;
     uint64_t fingerprint = 0;  // 0 accepts whichever vector the label has.
-    std::span<float> vector;  // Receives the vector. Undefined unless it is found.
-    bool is_found = false;    // Set unless the vector with this fingerprint has disappeared.
+    std::span<float> vector;   // Receives the vector. Undefined unless it is found.
+    bool is_found = false;     // Set unless the vector with this fingerprint has disappeared.
   };
 
   virtual ~VectorSource() = default;

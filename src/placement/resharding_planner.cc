@@ -487,9 +487,10 @@ void PlanReshardings(const ClusterView& view, size_t count_max, const std::set<G
 Footprint ShardSizeMax(const ClusterView& view) {
   constexpr uint64_t kProcessBytes = 96 << 20;  // What a node uses without data.
   constexpr uint64_t kMemoryBytesMin = 16 << 20;
-  // Larger shards would take too long to move, repair or back up.
+  // Larger shards would take too long to move, repair or back up. With smaller ones, each search of
+  // a billion vectors would visit a hundred.
   constexpr uint64_t kMemoryBytesMax = uint64_t{16} << 30;
-  constexpr uint64_t kDiskBytesMax = uint64_t{64} << 30;
+  constexpr uint64_t kDiskBytesMax = uint64_t{256} << 30;
   const uint64_t capacity = view.typical_memory_bytes();
   if (capacity == 0) return {kMemoryBytesMax, kDiskBytesMax};
   const uint64_t usable_bytes = capacity - std::min(capacity, kProcessBytes);

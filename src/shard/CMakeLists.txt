@@ -66,6 +66,7 @@ vectron_test(shard_test
     apply/write_stage_test.cc
     index/batch_wait_policy_test.cc
     index/checkpoint_policy_test.cc
+    index/ivf_index_test.cc
     index/stored_indexes_test.cc
     index/vector_change_test.cc
     index/vector_field_index_test.cc

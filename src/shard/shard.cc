@@ -350,8 +350,8 @@ Status Shard::RestoreSnapshot(const std::string& dir) {
   VECTRON_ASSIGN_OR_RETURN(const std::string path, directory_.PrepareNext());
   const auto install = [&]() -> Status {
     VECTRON_RETURN_IF_ERROR(CloneSnapshot(dir, path));
-    VECTRON_ASSIGN_OR_RETURN(auto next,
-                             loader_->OpenWithIndexes(path, ShardState::Mode::kFromSnapshot, reserved));
+    VECTRON_ASSIGN_OR_RETURN(
+        auto next, loader_->OpenWithIndexes(path, ShardState::Mode::kFromSnapshot, reserved));
     VECTRON_RETURN_IF_ERROR(directory_.SwitchToNext());
     loader_->Install(std::move(next));
     StartIndexing();

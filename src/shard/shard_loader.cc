@@ -74,7 +74,8 @@ Status ShardLoader::Open(const std::string& path, ShardState::Mode mode) {
 }
 
 StatusOr<std::shared_ptr<ShardState>> ShardLoader::OpenWithIndexes(const std::string& path,
-                                                                   ShardState::Mode mode, const Status& reserved) const {
+                                                                   ShardState::Mode mode,
+                                                                   const Status& reserved) const {
   const TimePoint begin = environment_.runtime->Now();
   VECTRON_ASSIGN_OR_RETURN(auto state, ShardState::Open(path, mode, options_, environment_));
   const TimePoint opened = environment_.runtime->Now();
@@ -84,7 +85,8 @@ StatusOr<std::shared_ptr<ShardState>> ShardLoader::OpenWithIndexes(const std::st
     return memory != nullptr && bytes >= options_.large_index_bytes && !memory->Fits(bytes);
   };
   if (mode == ShardState::Mode::kFromSnapshot ? !reserved.ok() : lacks_memory()) {
-    if (IndexChoicesOf(*state).graph_bytes < options_.large_index_bytes) VECTRON_RETURN_IF_ERROR(reserved);
+    if (IndexChoicesOf(*state).graph_bytes < options_.large_index_bytes)
+      VECTRON_RETURN_IF_ERROR(reserved);
     VECTRON_RETURN_IF_ERROR(AbandonGraphs(*state));
     if (lacks_memory()) VECTRON_RETURN_IF_ERROR(reserved);
   }
@@ -232,8 +234,10 @@ Status ShardLoader::LoadIndexes(const Current& loaded) {
 Status ShardLoader::ReserveAndLoad(const Current& loaded) {
   ShardState& state = *loaded.state;
   // The summary does not know of graphs that have been abandoned since.
-  const bool is_outdated = loaded.summary->descriptor->vectors != state.view()->store->descriptor()->vectors;
-  uint64_t bytes = std::max(is_outdated ? 0 : loaded.summary->stats.index_bytes, IndexBytesOf(state));
+  const bool is_outdated =
+      loaded.summary->descriptor->vectors != state.view()->store->descriptor()->vectors;
+  uint64_t bytes =
+      std::max(is_outdated ? 0 : loaded.summary->stats.index_bytes, IndexBytesOf(state));
   if (bytes < options_.large_index_bytes) return LoadDenseIndexes(state);
   const TimePoint begin = environment_.runtime->Now();
   MemoryLimit* const memory = environment_.memory;
@@ -243,8 +247,7 @@ Status ShardLoader::ReserveAndLoad(const Current& loaded) {
       state.view()->state.hash.point_count < loaded.summary->state.hash.point_count / 8 * 7) {
     const IndexSet::Members members = state.indexes.members();
     for (const IndexSet::Member& member : *members) {
-      if (member.index->is_graph())
-        static_cast<DenseIndex&>(*member.index).StartOverUnlessLoaded();
+      if (member.index->is_graph()) static_cast<DenseIndex&>(*member.index).StartOverUnlessLoaded();
     }
     bytes = IndexBytesOf(state);
   }

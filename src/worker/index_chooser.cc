@@ -76,15 +76,15 @@ bool IndexChooser::Update(std::span<const HostedShardPtr> shards, TimePoint now)
       largest = it;
     }
   }
-  const bool can_move =
-      largest != collections.end() &&
-      largest->second.choices.graph_bytes >=
-          std::max(kGraphBytesMin, memory_.limit_bytes() / kGraphShareDivisor);
+  const bool can_move = largest != collections.end() &&
+                        largest->second.choices.graph_bytes >=
+                            std::max(kGraphBytesMin, memory_.limit_bytes() / kGraphShareDivisor);
   const bool is_short = (can_move || saved_bytes > 0) && IsShort(idle_bytes, now);
   if (is_short && can_move && !is_moving) {
-    VECTRON_LOG_WARN("collection '{}': its graphs take {} MiB, and memory is nearly full; building "
-                     "IVF indexes, which stay on disk",
-                     largest->first, largest->second.choices.graph_bytes >> 20);
+    VECTRON_LOG_WARN(
+        "collection '{}': its graphs take {} MiB, and memory is nearly full; building "
+        "IVF indexes, which stay on disk",
+        largest->first, largest->second.choices.graph_bytes >> 20);
     largest->second.Choose(Settings::KIND_IVF);
     return true;
   }

@@ -136,8 +136,9 @@ void RecallMonitor::Stop() {
 uint32_t RecallMonitor::ChooseEf(const shard::DenseSearchFacts& facts, Observation* search) {
   const SearchQuery& query = *search->query;
   search->is_ivf = facts.is_ivf;
-  const bool has_default_ef = query.params.ef() == 0 &&
-                              search->limits->ef == model::IndexSettings::default_instance().ef_search();
+  const bool has_default_ef =
+      query.params.ef() == 0 &&
+      search->limits->ef == model::IndexSettings::default_instance().ef_search();
   const double fallback = facts.is_ivf && has_default_ef ? kDefaultIvfRecall : 0;
   const double target = query.params.recall() != 0 ? query.params.recall() : fallback;
   if (target == 0 || query.params.exact()) return 0;
@@ -156,7 +157,8 @@ uint32_t RecallMonitor::ChooseEf(const shard::DenseSearchFacts& facts, Observati
 RecallMonitor::Sample RecallMonitor::MakeSample(const Observation& search, LogIndex read_index) {
   Sample sample{search.shard, *search.query, std::string(search.limits->tenant),
                 search.limits->shard_count, read_index};
-  const uint32_t ef = std::max(search.tuned ? search.advice.ef : search.limits->ef, search.query->k);
+  const uint32_t ef =
+      std::max(search.tuned ? search.advice.ef : search.limits->ef, search.query->k);
   sample.reference_ef = std::max(kReferenceEfMin, kReferenceEfFactor * std::min(ef, 1u << 16));
   sample.is_ivf = search.is_ivf;
   if (search.advice.is_new) sample.tuned = search.tuned;
@@ -175,7 +177,8 @@ void RecallMonitor::Offer(const Observation& search, LogIndex read_index,
       return lesson.tuned->client == search.client && lesson.tenant == search.limits->tenant;
     };
     if (lessons_.size() < kLessonsMax && lesson_bytes_ + bytes <= kLessonBytesMax &&
-        std::cmp_less(std::count_if(lessons_.begin(), lessons_.end(), is_own), kLessonsPerClientMax)) {
+        std::cmp_less(std::count_if(lessons_.begin(), lessons_.end(), is_own),
+                      kLessonsPerClientMax)) {
       lessons_.push_back(MakeSample(search, read_index));
       lesson_bytes_ += BytesOfLesson(lessons_.back().query);
     }
@@ -217,13 +220,14 @@ void RecallMonitor::Calibrate(const Sample& sample) {
   if (hosted == nullptr) return;
   RecallTuner::Search search = *sample.tuned;
   const auto measure = [&](shard::ShardReader& reader) -> StatusOr<RecallTuner::Curve> {
+    SearchExplanation explanation;
     const auto find = [&](const SearchQuery& query, uint32_t ef) -> StatusOr<std::vector<Hit>> {
       shard::ReadLimits limits{.shard_count = sample.shard_count, .tenant = sample.tenant};
       limits.choose_ef = [&search, ef](const shard::DenseSearchFacts& facts) {
         search.facts = facts;
         return ef;
       };
-      VECTRON_ASSIGN_OR_RETURN(const auto records, reader.Search(query, {}, limits, nullptr));
+      VECTRON_ASSIGN_OR_RETURN(const auto records, reader.Search(query, {}, limits, &explanation));
       return ToHits(records);
     };
     SearchQuery reference = sample.query;
@@ -242,6 +246,8 @@ void RecallMonitor::Calibrate(const Sample& sample) {
         continue;
       }
       VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> found, find(sample.query, ef));
+      // A scan tells nothing about the index, which a little more data would make the search use.
+      if (rung == 0 && explanation.plan == "scan") return RecallTuner::StartingCurve(sample.is_ivf);
       recalls[rung] = WeightOfFound(exact, std::move(found), weights) / expected;
       if (recalls[rung] == 1) break;
     }
@@ -280,7 +286,8 @@ void RecallMonitor::Monitor() {
 
 StatusOr<RecallMonitor::Score> RecallMonitor::Evaluate(const shard::Shard& shard, Sample sample) {
   const uint32_t k = sample.query.k;
-  sample.is_ivf ? sample.query.params.set_ef(sample.reference_ef) : sample.query.params.set_exact(true);
+  sample.is_ivf ? sample.query.params.set_ef(sample.reference_ef)
+                : sample.query.params.set_exact(true);
   sample.query.params.clear_skip_rescoring();
   VECTRON_ASSIGN_OR_RETURN(const std::vector<ScoredRecord> nearest,
                            shard::ReadOnce(shard, [&](shard::ShardReader& reader) {
@@ -297,8 +304,9 @@ StatusOr<RecallMonitor::Score> RecallMonitor::Evaluate(const shard::Shard& shard
 
   const std::vector<double> weights = WeightsOfRanks(k, sample.shard_count);
   const std::span<const Hit> expected = std::span(exact).first(count);
-  return Score{std::accumulate(weights.begin(), weights.begin() + static_cast<ptrdiff_t>(count), 0.0),
-               WeightOfFound(expected, std::move(found), weights)};
+  return Score{
+      std::accumulate(weights.begin(), weights.begin() + static_cast<ptrdiff_t>(count), 0.0),
+      WeightOfFound(expected, std::move(found), weights)};
 }
 
 void RecallMonitor::Report(std::string_view collection, Score score) {

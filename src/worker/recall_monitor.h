@@ -18,8 +18,8 @@ namespace vectron::worker {
 // Measures the recall of clients' searches by repeating a sample of them exactly (ADR 84). It draws
 // one of a second's searches at random, and then pauses for as long as its CPU budget requires.
 //
-// It also repeats searches that have a recall target at several efs, for the RecallTuner. While that
-// is still learning, it takes more samples, and up to a quarter of a core.
+// It also repeats searches that have a recall target at several efs, for the RecallTuner. While
+// that is still learning, it takes more samples, and up to a quarter of a core.
 //
 // Thread-safe. The exact searches run on its own thread, at background priority.
 class RecallMonitor {

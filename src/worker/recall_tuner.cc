@@ -17,9 +17,12 @@ constexpr double kFadingShare = 0.25;
 constexpr size_t kQueryHashesMax = 256;
 constexpr size_t kClassCountMax = 2'048;
 
-// Reaches the target on the data sets of bench/, with a margin.
+// The starting curve has a recall of 1 - (base / ef) ^ exponent.
+constexpr double kStartingExponent = 4.0 / 3;
+double StartingBase(bool is_ivf) { return is_ivf ? 20 : 12; }
+
 double StartingEf(double target, bool is_ivf) {
-  return (is_ivf ? 20 : 12) * std::pow(std::max(1 - target, 1e-4), -0.75);
+  return StartingBase(is_ivf) * std::pow(std::max(1 - target, 1e-4), -1 / kStartingExponent);
 }
 
 bool Contains(const std::vector<uint32_t>& hashes, uint64_t hash) {
@@ -30,6 +33,15 @@ bool Contains(const std::vector<uint32_t>& hashes, uint64_t hash) {
 
 uint32_t RecallTuner::EfOfRung(size_t rung) {
   return static_cast<uint32_t>(std::lround(4 * std::exp2(static_cast<double>(rung) / 2)));
+}
+
+RecallTuner::Curve RecallTuner::StartingCurve(bool is_ivf) {
+  Curve recalls;
+  for (size_t rung = 0; rung < kRungCount; ++rung) {
+    recalls[rung] =
+        std::max(0.0, 1 - std::pow(StartingBase(is_ivf) / EfOfRung(rung), kStartingExponent));
+  }
+  return recalls;
 }
 
 // Within a class, k and the selectivity of the filter differ by less than a factor of 2 and of 8.
@@ -50,7 +62,8 @@ double RecallTuner::WeightOf(const Class& known, const shard::DenseSearchFacts& 
   const auto difference = [](uint64_t a, uint64_t b) { return std::max(a, b) - std::min(a, b); };
   const uint64_t changed = std::max(difference(now.written_count, known.facts.written_count),
                                     difference(now.vector_count, known.facts.vector_count));
-  const uint64_t count = std::max<uint64_t>(std::min(now.vector_count, known.facts.vector_count), 1);
+  const uint64_t count =
+      std::max<uint64_t>(std::min(now.vector_count, known.facts.vector_count), 1);
   return known.weight *
          std::exp(-static_cast<double>(changed) / static_cast<double>(count) / kFadingShare);
 }

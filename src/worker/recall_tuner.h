@@ -24,6 +24,8 @@ class RecallTuner {
   static constexpr size_t kRungCount = 21;
   static uint32_t EfOfRung(size_t rung);  // From 4 to 4,096.
   using Curve = std::array<double, kRungCount>;
+  // What is assumed without samples. The data sets of bench/ have a higher recall.
+  static Curve StartingCurve(bool is_ivf);
 
   // One search. Searches of different clients or tenants never share a class, so none can lower the
   // effort of another's.

@@ -18,6 +18,8 @@ using internal::Handover;
 
 constexpr std::chrono::milliseconds kFeedPollPeriod{20};
 constexpr std::chrono::milliseconds kFeedProbePeriod{100};
+// Each attempt reads a whole batch, and a target that refuses it has seconds of work left.
+constexpr std::chrono::milliseconds kFeedBacklogPeriod{250};
 constexpr std::chrono::seconds kFeedTimeout{3};
 // While a feed is behind, clients may make one change for this many points or changes that it
 // sends. A source therefore grows by at most a third before it is replaced.
@@ -228,7 +230,7 @@ void Resharder::OnResponse(ShardId id, const Handover::Target& target,
 
   if (ReasonOf(feed.error) == Reason::kOverloaded) {
     feed.error = OkStatus();  // The target is indexing.
-    feed.not_before = now + kFeedPollPeriod;
+    feed.not_before = now + kFeedBacklogPeriod;
   } else if (!feed.error.ok()) {
     VECTRON_LOG_DEBUG("worker: feed of shard {}: {}", target.shard(), feed.error.ToString());
     const auto& nodes = target.nodes();

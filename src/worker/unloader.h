@@ -36,7 +36,7 @@ class Unloader {
   struct Environment {
     Runtime* runtime = nullptr;
     const ShardTable* table = nullptr;
-    MemoryLimit* memory = nullptr;  // Null means unlimited.
+    MemoryLimit* memory = nullptr;              // Null means unlimited.
     const CacheBudget* cache_budget = nullptr;  // May be null.
     MetricsRegistry* metrics = nullptr;
     // Opening a store writes to the disk, so no shard leaves while this returns false.

@@ -201,7 +201,7 @@ class Faults:
                 "size": size,
                 "distance": "Dot",
                 "quantization_config": "Disabled",
-                "hnsw_config": {"m": 4, "ef_construct": 4},
+                "hnsw_config": {"kind": "hnsw", "m": 4, "ef_construct": 4},
             },
         )
         for first in range(0, MEMORY_LIMIT_BYTES // (4 * size), batch):

@@ -35,7 +35,7 @@ def create(node, name, size=DIMENSION, shards=1):
         {
             "vectors": {"size": size, "distance": "Euclid"},
             "shard_number": shards,
-            "hnsw_config": {"m": 4, "ef_construct": 8},
+            "hnsw_config": {"kind": "hnsw", "m": 4, "ef_construct": 8},
             "quantization_config": "Disabled",  # so that vectors fill the memory, and not a cache
         },
     )

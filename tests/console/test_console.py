@@ -53,6 +53,7 @@ def test_create_a_collection_by_keyboard(page, cluster):
     page.keyboard.press("Enter")
 
     expect(page.get_by_role("heading", name="notes")).to_be_visible()
+    expect(page.get_by_text("HNSW (fits in memory)")).to_be_visible()
     params = cluster.nodes[1].http("GET", "/collections/notes")[1]["result"]["config"]["params"]
     assert (params["vectors"], params["shard_number"]) == ({"size": 8, "distance": "Dot"}, 1)
     page.get_by_role("tab", name="Overview").press("ArrowRight")

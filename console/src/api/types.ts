@@ -13,6 +13,7 @@ export interface Explanation {
   plan: string;
   matching_count: number;
   compared_count: number;
+  ef?: number;
   phases_us: Record<string, number>;
 }
 
@@ -70,6 +71,8 @@ export interface Collection {
   points_count: number;
   indexed_vectors_count: number;
   unindexed_payloads_count?: number;
+  /** By dense vector field. */
+  vector_indexes?: Record<string, { kind: string; reason: string }>;
   config: {
     params: {
       vectors?: VectorParams | Record<string, VectorParams>;

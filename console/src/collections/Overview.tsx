@@ -48,6 +48,10 @@ function describeExpiry({ ttl_seconds, field, paused }: Collection["config"]["ex
   return `Points expire ${delay} ${start}.${paused ? " Expiry is paused." : ""}`;
 }
 
+function describeIndex(index?: { kind: string; reason: string }) {
+  return index && `${index.kind.toUpperCase()} (${index.reason.replaceAll("_", " ")})`;
+}
+
 function DropButton({ name, collection }: CollectionProps) {
   const [, navigate] = useLocation();
   async function action({ typed }: Record<string, string>) {
@@ -86,6 +90,7 @@ export function Overview({ name, collection }: CollectionProps) {
     kind,
     size,
     distance,
+    describeIndex(collection.vector_indexes?.[name]),
   ]);
   return (
     <>
@@ -100,7 +105,9 @@ export function Overview({ name, collection }: CollectionProps) {
       <SimpleGrid cols={{ base: 1, md: 2 }}>
         <Stack>
           <Panel title="Vector fields">
-            <Table data={{ head: ["Name", "Kind", "Dimension", "Distance"], body: vectors }} />
+            <Table
+              data={{ head: ["Name", "Kind", "Dimension", "Distance", "Index"], body: vectors }}
+            />
           </Panel>
           <PayloadIndexes name={name} collection={collection} />
           <Aliases name={name} />

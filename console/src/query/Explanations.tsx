@@ -18,6 +18,7 @@ export function Explanations({ steps }: { steps: Explanation[] }) {
   const row = (step: Explanation) => [
     step.shard,
     <Badge miw="max-content">{step.plan}</Badge>,
+    step.ef,
     formatCount(step.matching_count),
     formatCount(step.compared_count),
     <Group gap="xs" wrap="nowrap">
@@ -47,7 +48,7 @@ export function Explanations({ steps }: { steps: Explanation[] }) {
       <Table.ScrollContainer minWidth={0} maxHeight={320} type="native">
         <Table
           data={{
-            head: ["Shard", "Plan", "Matching", "Compared", "Time"],
+            head: ["Shard", "Plan", "ef", "Matching", "Compared", "Time"],
             body: [...steps].sort((a, b) => a.shard - b.shard).map(row),
           }}
         />

@@ -74,7 +74,7 @@ export async function measureRecall(
     const correct = sum(searches.map(({ hits }, i) => countCorrect(hits, exact[i].hits)));
     const seconds = median(searches.map((search) => search.seconds));
     measurements.push({ ef, recall: correct / neighborCount, seconds });
-    isScan &&= searches.every(({ steps }) => steps.every(({ plan }) => !plan.startsWith("hnsw")));
+    isScan &&= searches.every(({ steps }) => steps.every(({ plan }) => !/^(hnsw|ivf)/.test(plan)));
     if (correct >= neighborCount) break;
   }
   const exactSeconds = median(exact.map(({ seconds }) => seconds));

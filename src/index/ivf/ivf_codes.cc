@@ -23,10 +23,10 @@ constexpr float kComponentMin = 1e-36f;
 
 // What a matrix has for each code, besides the signs of the residual r = row - centroid.
 enum CodeFactor : uint8_t {
-  kScaleFactor,      // |r|^2 / |r|_1, by which a product with the signs estimates one with r.
-  kNormFactor,       // |r|
-  kAlongFactor,      // <r, centroid> / |centroid|
-  kSignsFactor,      // <signs, centroid>
+  kScaleFactor,  // |r|^2 / |r|_1, by which a product with the signs estimates one with r.
+  kNormFactor,   // |r|
+  kAlongFactor,  // <r, centroid> / |centroid|
+  kSignsFactor,  // <signs, centroid>
   kCodeFactorCount,
 };
 
@@ -51,8 +51,8 @@ int RoundToInt(float x) { return static_cast<int>(x + std::copysign(0.5f, x)); }
 
 IvfSpace::IvfSpace(Metric metric, size_t dimension, const Kernels& kernels)
     : MetricSpace(metric, dimension, kernels),
-      rotation_(std::max(kRowSizeMin, (dimension + kRowSizeMultiple - 1) / kRowSizeMultiple *
-                                          kRowSizeMultiple)) {}
+      rotation_(std::max(
+          kRowSizeMin, (dimension + kRowSizeMultiple - 1) / kRowSizeMultiple * kRowSizeMultiple)) {}
 
 void IvfSpace::MakeRow(const float* vector, float* row) const {
   Normalize(vector, row);
@@ -228,8 +228,9 @@ void Probe::Tables::Fill(std::span<const float> row) {
     }
     uint8_t* const table = &entries[4 * d];
     for (size_t n = 0; n < 16; ++n) {
-      table[n] = static_cast<uint8_t>(static_cast<int>(
-          base + x[0] * kBits[0][n] + x[1] * kBits[1][n] + x[2] * kBits[2][n] + x[3] * kBits[3][n]));
+      table[n] =
+          static_cast<uint8_t>(static_cast<int>(base + x[0] * kBits[0][n] + x[1] * kBits[1][n] +
+                                                x[2] * kBits[2][n] + x[3] * kBits[3][n]));
     }
   }
 }
@@ -287,7 +288,8 @@ const Probe::Estimates& Probe::Estimate(Measure measure, const Centroid& centroi
   const double along = centroid.norm() > 0 ? product / centroid.norm() : 0;
   const double stretch = centroid.norm() > 0 ? along / centroid.norm() : 0;
   const double orthogonal_norm = OrthogonalNorm(centroid, product);
-  // The rounding error of the tables grows with the whole row, so near a centroid it would dominate.
+  // The rounding error of the tables grows with the whole row, so near a centroid it would
+  // dominate.
   const bool is_near = orthogonal_norm < norm_ / 8;
   if (!is_near && tables_.entries.empty()) tables_.Fill(row_);
   if (is_near && std::exchange(near_centroid_, &centroid) != &centroid) {

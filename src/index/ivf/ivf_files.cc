@@ -62,10 +62,10 @@ StatusOr<PagePtr> EncodeAgain(const IvfSpace& space, const VectorSource& source,
                               const IvfChunkRef& ref) {
   const size_t count = ref.node->chunks[ref.chunk].count;
   std::vector<float> values;
-  VECTRON_RETURN_IF_ERROR(
-      ReadRows(space, source, std::span(ref.node->members).subspan(ref.first_member, count),
-               &values)
-          .status());
+  VECTRON_RETURN_IF_ERROR(ReadRows(space, source,
+                                   std::span(ref.node->members).subspan(ref.first_member, count),
+                                   &values)
+                              .status());
   std::vector<const float*> rows;
   for (size_t i = 0; i < count; ++i) rows.push_back(&values[i * space.row_size()]);
   return EncodeRows(space, *ref.node->centroid, rows);
@@ -130,7 +130,8 @@ Status Link(absl::flat_hash_map<IvfNodeId, IvfNode> nodes, const std::string& pa
       IvfChunk& chunk = node.chunks[0];
       VECTRON_ASSIGN_OR_RETURN(chunk.codes,
                                ReadCodes(tree->space(), IndexFileReader(*chunk.file->file), chunk));
-      for (const IvfMember member : node.members) pending.push_back({member.node(), node.level - 1});
+      for (const IvfMember member : node.members)
+        pending.push_back({member.node(), node.level - 1});
     }
     node.members.shrink_to_fit();
     tree->Put(id, std::make_shared<IvfNode>(std::move(node)));

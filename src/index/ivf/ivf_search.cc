@@ -19,8 +19,8 @@
 namespace vectron::index {
 namespace {
 
-// A search sees this many codes, times ef and the root of the scope's size. So an ef gives a similar
-// recall at all sizes.
+// A search sees this many codes, times ef and the root of the scope's size. So an ef gives a
+// similar recall at all sizes.
 constexpr double kCodesPerEffort = 0.4;
 // A search reads twice as many lists, up to this many times, if the last half had this share of the
 // hits. So it is slower on data without clusters, instead of less accurate.
@@ -39,7 +39,8 @@ uint64_t SizeOf(const IvfScope& scope) {
 // Whether reading all vectors of the scope is cheaper than looking for them in the lists.
 bool IsTiny(const IvfState& state, const IvfScope& scope) {
   constexpr uint64_t kMembersPerRead = 1'000;
-  return SizeOf(scope) <= state.tree->context().list_size_max + scope.vector_count / kMembersPerRead;
+  return SizeOf(scope) <=
+         state.tree->context().list_size_max + scope.vector_count / kMembersPerRead;
 }
 
 // Tests numbers, which come in no order, several times faster than a NumberSet does.
@@ -158,8 +159,9 @@ class IvfSearch {
 
   StatusOr<std::vector<Hit>> Scan() {
     SearchTrace::SetPlan("scan");
-    VECTRON_RETURN_IF_ERROR(ReadAllVectors(
-        space_, scope_, [this](Number number, const float* vector) { return Add(number, vector); }));
+    VECTRON_RETURN_IF_ERROR(
+        ReadAllVectors(space_, scope_,
+                       [this](Number number, const float* vector) { return Add(number, vector); }));
     return Finish();
   }
 
@@ -174,14 +176,15 @@ class IvfSearch {
     optimism_ = options_.ignore_codes ? kCursorErrors : 1 + std::log2(effort) / 5;
     // Many points are too near to a cursor to tell on which side they are.
     constexpr size_t kCursorFactor = 16;
-    candidate_count_max_ = static_cast<size_t>(std::max<double>(4 * effort + 64, 2 * RescoredMin())) *
-                           (options_.after.has_value() ? kCursorFactor : 1);
+    candidate_count_max_ =
+        static_cast<size_t>(std::max<double>(4 * effort + 64, 2 * RescoredMin())) *
+        (options_.after.has_value() ? kCursorFactor : 1);
     const double size = static_cast<double>(SizeOf(scope_));
     const double wanted = std::max(kCodesPerEffort * options_.ef * std::sqrt(size), 4 * effort);
     for (;; candidate_count_max_ *= 4) {
       MemoryCharge memory;
-      VECTRON_RETURN_IF_ERROR(memory.Add(
-          std::min<size_t>(candidate_count_max_, SizeOf(scope_)) * 4 * sizeof(Candidate)));
+      VECTRON_RETURN_IF_ERROR(memory.Add(std::min<size_t>(candidate_count_max_, SizeOf(scope_)) *
+                                         4 * sizeof(Candidate)));
       VECTRON_ASSIGN_OR_RETURN(const bool has_dropped_hits, FindHits(probe, wanted));
       if (!has_dropped_hits || (hits_.size() == options_.k && !options_.after)) return Finish();
     }
@@ -203,14 +206,17 @@ class IvfSearch {
     next_list_ = 0;
     dropped_bound_ = HUGE_VAL;
     // A low ef asks for speed.
-    const int doublings_max = std::min(kDoublingsMax, static_cast<int>(std::bit_width(options_.ef / 8)));
+    const int doublings_max =
+        std::min(kDoublingsMax, static_cast<int>(std::bit_width(options_.ef / 8)));
     VECTRON_RETURN_IF_ERROR(ScanLists(probe, wanted / 2, /*round=*/0));
     for (int round = 1;; ++round, wanted *= 2) {
       VECTRON_RETURN_IF_ERROR(ScanLists(probe, wanted / 2, round));
       VECTRON_RETURN_IF_ERROR(Rescore());
-      const bool is_done = hits_.size() == options_.k &&
-                           (round > doublings_max || CountHitsOf(round) < kLateShareMin * options_.k);
-      if (is_done || visited_.size() == tree_.totals().list_count) return dropped_bound_ < threshold_;
+      const bool is_done =
+          hits_.size() == options_.k &&
+          (round > doublings_max || CountHitsOf(round) < kLateShareMin * options_.k);
+      if (is_done || visited_.size() == tree_.totals().list_count)
+        return dropped_bound_ < threshold_;
     }
   }
 
@@ -290,7 +296,8 @@ class IvfSearch {
     while (wanted > 0 && visited_.size() < tree_.totals().list_count) {
       if (next_list_ == nearest_.size()) {
         // The first ranking is for two rounds.
-        const double count = std::max(2.2 * wanted / per_list + 4, 3.0 * static_cast<double>(next_list_));
+        const double count =
+            std::max(2.2 * wanted / per_list + 4, 3.0 * static_cast<double>(next_list_));
         nearest_ = tree_.Nearest(probe, IvfTree::Purpose::kSearch, 0,
                                  static_cast<size_t>(std::min(count, list_count)));
         next_list_ = 0;
@@ -312,7 +319,8 @@ class IvfSearch {
   }
 
   // Adds to the candidates, and clears both vectors.
-  Status Estimate(Probe& probe, std::vector<IvfChunkRef>& refs, std::vector<double>& products, int round) {
+  Status Estimate(Probe& probe, std::vector<IvfChunkRef>& refs, std::vector<double>& products,
+                  int round) {
     VECTRON_ASSIGN_OR_RETURN(const std::vector<PagePtr> codes,
                              ReadChunks(tree_.context(), *scope_.source, refs, IvfCaching::kFill));
     const double cursor = CursorMeasure();
@@ -320,7 +328,8 @@ class IvfSearch {
       for (size_t at = 0; r + 1 < refs.size() && at < codes[r + 1]->size(); at += 64)
         __builtin_prefetch(codes[r + 1]->data() + at, 0, 2);
       const IvfNode& list = *refs[r].node;
-      const auto& [values, errors] = probe.Estimate(measure(), *list.centroid, products[r], codes[r]);
+      const auto& [values, errors] =
+          probe.Estimate(measure(), *list.centroid, products[r], codes[r]);
       SearchTrace::AddCompared(values.size());
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + codes[r]->size() / 8));
       const double limit = std::min(dropped_bound_, threshold_);
@@ -329,8 +338,9 @@ class IvfSearch {
         if (!(bound < limit)) continue;
         const Number number = list.members[refs[r].first_member + i].number();
         if (!is_in_scope_(number)) continue;
-        values[i] + kCursorErrors * errors[i] < cursor ? void(++earlier_count_)
-                                                       : candidates_.push_back({bound, number, round});
+        values[i] + kCursorErrors* errors[i] < cursor
+            ? void(++earlier_count_)
+            : candidates_.push_back({bound, number, round});
       }
       if (candidates_.size() / 2 <= candidate_count_max_) continue;
       const auto end = candidates_.begin() + static_cast<ptrdiff_t>(candidate_count_max_);

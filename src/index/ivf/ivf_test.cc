@@ -90,7 +90,8 @@ class IvfTest : public ::testing::Test {
     return {source_.get(), &live_, selected, source_->vectors.size()};
   }
 
-  // Compares with distances in doubles. Fails unless the searches use the lists, and read few vectors.
+  // Compares with distances in doubles. Fails unless the searches use the lists, and read few
+  // vectors.
   double Recall(const Vectors& queries, uint32_t ef, const NumberSet* selected = nullptr) {
     size_t found = 0;
     for (const std::vector<float>& query : queries) {
@@ -159,7 +160,8 @@ TEST_P(IvfDatasetTest, FindsNeighborsInHardData) {
   Create(data.metric, data.dimension);
   Vectors vectors;
   Vectors queries;
-  for (size_t i = 0; i < data.count(); ++i) vectors.emplace_back(data.Row(i).begin(), data.Row(i).end());
+  for (size_t i = 0; i < data.count(); ++i)
+    vectors.emplace_back(data.Row(i).begin(), data.Row(i).end());
   for (size_t i = 0; i < 50; ++i) queries.emplace_back(data.Query(i).begin(), data.Query(i).end());
   Insert(vectors);
   ExpectHasExactlyLiveNumbers();
@@ -282,7 +284,8 @@ TEST_F(IvfTest, EveryCheckpointLoadsAsItWasWritten) {
   Create(Metric::kL2, 24, /*list_size_max=*/16);
   Random random(1);
   for (uint64_t round = 0; round < 40; ++round) {
-    const Vectors vectors = testing::ClusteredVectors(1 + random.Below(round % 8 ? 30 : 600), 24, round);
+    const Vectors vectors =
+        testing::ClusteredVectors(1 + random.Below(round % 8 ? 30 : 600), 24, round);
     Insert(vectors);
     Delete([&](Number) { return random.Below(round % 13 == 12 ? 2 : 50) == 0; });
     Clean(static_cast<Cleanup>(random.Below(2) == 0 ? 0 : random.Below(5)));

@@ -146,7 +146,8 @@ std::vector<IvfTree::Match> IvfTree::Descend(Probe& probe, Purpose purpose,
       if (bound < limit) bounds.emplace_back(bound, group.members[i].node());
     }
     if (bounds.size() <= (&match == &groups.back() ? kept_max : kept_max * 3 / 2)) continue;
-    std::nth_element(bounds.begin(), bounds.begin() + static_cast<ptrdiff_t>(kept_max), bounds.end());
+    std::nth_element(bounds.begin(), bounds.begin() + static_cast<ptrdiff_t>(kept_max),
+                     bounds.end());
     limit = bounds[kept_max].first;
     bounds.resize(kept_max);
   }

@@ -23,7 +23,7 @@ inline constexpr size_t kIvfListSizeMax = 192;
 // What all versions of one IVF index share. Constant.
 struct IvfContext {
   IvfSpace space;
-  size_t list_size_max = kIvfListSizeMax;               // At least 8.
+  size_t list_size_max = kIvfListSizeMax;      // At least 8.
   std::shared_ptr<PageCache> cache = nullptr;  // For the codes of the lists. May be null.
 };
 

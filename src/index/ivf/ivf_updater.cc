@@ -39,7 +39,8 @@ IvfUpdater::IvfUpdater(Options options, IvfTree tree, std::vector<IvfFilePtr> fi
 Status IvfUpdater::Insert(const IvfBatch& batch, const LiveNumbers& live) {
   for (size_t i = 0; i < batch.numbers.size() && failure_.ok(); ++i) {
     if (IsKnownDead(live, batch.numbers[i])) continue;
-    failure_ = writer_.Insert(batch.numbers[i], &batch.values[i * tree().space().dimension()], live);
+    failure_ =
+        writer_.Insert(batch.numbers[i], &batch.values[i * tree().space().dimension()], live);
   }
   return failure_;
 }

@@ -125,7 +125,8 @@ void IvfWriter::WidenGroups(IvfNodeId id) {
   for (; id != tree_.root(); id = groups_[id]) {
     const IvfNode& group = tree_.node(groups_[id]);
     const float radius =
-        std::hypot(tree_.node(id).radius, ResidualNormOf(space_, group.chunks[0].codes, PositionOf(group, id)));
+        std::hypot(tree_.node(id).radius,
+                   ResidualNormOf(space_, group.chunks[0].codes, PositionOf(group, id)));
     if (radius <= group.radius) return;
     tree_.Change(groups_[id], [radius](IvfNode& node) {
       node.radius = radius;
@@ -306,7 +307,8 @@ void IvfWriter::Found(IvfNodeId old, std::span<const Entry> entries,
     const IvfMember member = entries[i].member;
     node.founder_end = std::max(node.founder_end, member.number() + 1);
     // The nearest one stays, so that the node is not empty.
-    if (reassigned != nullptr && !member.is_spilled() && after[i] > std::max(before[i], sorted[0])) {
+    if (reassigned != nullptr && !member.is_spilled() &&
+        after[i] > std::max(before[i], sorted[0])) {
       reassigned->push_back(entries[i]);
     } else {
       node.members.push_back(member);
@@ -318,7 +320,8 @@ void IvfWriter::Found(IvfNodeId old, std::span<const Entry> entries,
   node.chunks = {{rows.size(), EncodeRows(space_, *node.centroid, rows)}};
   for (size_t i = 0; i < rows.size(); ++i) {
     const float below = node.level > 0 ? tree_.node(node.members[i].node()).radius : 0;
-    node.radius = std::max(node.radius, std::hypot(ResidualNormOf(space_, node.chunks[0].codes, i), below));
+    node.radius =
+        std::max(node.radius, std::hypot(ResidualNormOf(space_, node.chunks[0].codes, i), below));
   }
 
   const IvfNodeId id = Allocate(std::move(node));

@@ -25,7 +25,8 @@ class IvfWriter {
   IvfTree& tree() { return tree_; }
   const IvfTree& tree() const { return tree_; }
 
-  // In these methods, `live` may be out of date. Only the numbers that it knows as dead are dropped.
+  // In these methods, `live` may be out of date. Only the numbers that it knows as dead are
+  // dropped.
   Status Insert(Number number, const float* vector, const LiveNumbers& live);
   // Replaces the chunks of a node from `first_chunk` on by one, without their dead members. If that
   // leaves few members, or few of those that made the centroid, clusters the rest again.

@@ -84,11 +84,10 @@ struct Kernels {
   void (*dot_panels)(const int16_t* rows, size_t row_count, const int16_t* panels,
                      size_t column_count, size_t length, uint32_t* products);
 
-  // FastScan (André et al., "Cache locality is not enough", VLDB 2015). `codes` has `row_count` rows
-  // of `count` bytes, and each column is one code. Each row has 32 entries in `tables`, all below
-  // 128: 16 for the low half of a byte, and 16 for the high half.
-  // sums[i] = sum over j of tables[32 * j + b % 16] + tables[32 * j + 16 + b / 16], where b is
-  // codes[j * count + i].
+  // FastScan (André et al., "Cache locality is not enough", VLDB 2015). `codes` has `row_count`
+  // rows of `count` bytes, and each column is one code. Each row has 32 entries in `tables`, all
+  // below 128: 16 for the low half of a byte, and 16 for the high half. sums[i] = sum over j of
+  // tables[32 * j + b % 16] + tables[32 * j + 16 + b / 16], where b is codes[j * count + i].
   void (*sum_nibbles)(const uint8_t* tables, const uint8_t* codes, size_t row_count, size_t count,
                       uint16_t* sums);
 

@@ -234,7 +234,8 @@ TEST_P(KernelsTest, SumOfNibblesIsExact) {
   for (const size_t row_count : {size_t{1}, size_t{96}, kNibbleRowsMax}) {
     for (const size_t count : {1, 15, 33, 64, 65, 200}) {
       std::vector<uint8_t> tables(32 * row_count);
-      for (uint8_t& entry : tables) entry = count == 64 ? 127 : static_cast<uint8_t>(random.Below(128));
+      for (uint8_t& entry : tables)
+        entry = count == 64 ? 127 : static_cast<uint8_t>(random.Below(128));
       std::vector<uint8_t> codes(row_count * count + kNibbleLanesMax);
       for (uint8_t& byte : codes) byte = static_cast<uint8_t>(random.Below(256));
       std::vector<uint16_t> sums(count + kNibbleLanesMax);

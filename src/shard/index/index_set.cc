@@ -22,7 +22,7 @@ constexpr int64_t kUnusedDaysMax = 14;
 constexpr std::chrono::seconds kRetryDelay{5};
 
 std::vector<IndexDefinition> DefinitionsOf(const DeclaredIndexes& declared, const Schema& schema,
- const KindChoices& choices = {}) {
+                                           const KindChoices& choices = {}) {
   std::vector<IndexDefinition> definitions;
   if (declared.is_multitenant) definitions.push_back(PointsIndex());
   for (const auto& [name, index] : declared.payload) {

@@ -45,7 +45,8 @@ class IndexSet {
   void SetSchema(const Schema& schema);
   // Until the first call, the indexes in the manifest count as declared.
   void Declare(const DeclaredIndexes& declared);
-  // Returns the settings that the user has given a vector field of `schema`, as far as they are known.
+  // Returns the settings that the user has given a vector field of `schema`, as far as they are
+  // known.
   VectorConfig SettingsOf(const Schema& schema, size_t field_number) const;
   // Declares this kind of index for a field, unless or until its settings pin one. Without a
   // choice, it keeps the kind that serves it.

@@ -108,8 +108,8 @@ Status CheckMemoryFor(const ShardState& state, const Member& member) {
   if (memory == nullptr || member.role != Role::kDeclared || !member.index->is_graph())
     return OkStatus();
   const auto& index = static_cast<const DenseIndex&>(*member.index);
-  const uint64_t bytes = EstimateGraphBytes(index.config(),
-      state.view()->state.totals.vector_counts[index.definition().field_number()]);
+  const uint64_t bytes = EstimateGraphBytes(
+      index.config(), state.view()->state.totals.vector_counts[index.definition().field_number()]);
   return memory->CheckGrowth(bytes - std::min(bytes, index.memory_bytes()));
 }
 

@@ -28,6 +28,8 @@ constexpr uint64_t kDeadCountDivisor = 16;
 // The index is quiet if it has grown by less than this fraction in this time.
 constexpr uint64_t kQuietDivisor = 1'000;
 constexpr std::chrono::seconds kQuietTime{5};
+// All chunks are merged only after this fraction of insertions, so that a trickle stays cheap.
+constexpr uint64_t kUnmergedDivisor = 8;
 constexpr std::chrono::seconds kCleanupRetryDelay{30};
 
 uint64_t BufferBytesOf(const MemoryLimit* memory) {
@@ -73,6 +75,8 @@ Status IvfIndex::Load(const std::shared_ptr<const Store>& store, const LiveNumbe
   saved_ = std::move(checkpoint);
   files_ = updater_->files();
   busy_at_ = environment.runtime->Now();
+  const index::IvfTree::Totals& totals = state_->tree->totals();
+  unmerged_count_ = totals.chunk_count > 2 * totals.list_count ? totals.vector_count : 0;
   return OkStatus();
 }
 
@@ -141,6 +145,7 @@ void IvfIndex::Publish(size_t batch_count) {
     queued_count_ -= count;
     unsaved_count_ += count;
     recent_count_ += count;
+    unmerged_count_ += count;
   }
   if (recent_count_ > next->tree->totals().vector_count / kQuietDivisor) {
     recent_count_ = 0;
@@ -187,8 +192,10 @@ std::optional<IvfIndex::Cleanup> IvfIndex::DueCleanup() const {
   if (state_ == nullptr || has_plan_ || now < retry_at_) return std::nullopt;
   const index::IvfTree::Totals& totals = state_->tree->totals();
   if (dead_count_ > totals.vector_count / kDeadCountDivisor) return Cleanup::kDead;
-  if (now >= busy_at_ + kQuietTime && totals.chunk_count > totals.list_count * 3 / 2 + 1)
+  if (now >= busy_at_ + kQuietTime && totals.chunk_count > totals.list_count * 3 / 2 + 1 &&
+      unmerged_count_ > totals.vector_count / kUnmergedDivisor) {
     return Cleanup::kAllChunks;
+  }
   if (has_new_files_ || CountDamagedFiles() > damaged_count_) return Cleanup::kFiles;
   return std::nullopt;
 }
@@ -209,6 +216,7 @@ Status IvfIndex::CleanSome(const LiveNumbers& live) {
       has_new_files_ = false;
       damaged_count_ = CountDamagedFiles();
     }
+    if (cleanup == Cleanup::kAllChunks) unmerged_count_ = 0;
     if (cleanup.value_or(Cleanup::kFiles) != Cleanup::kFiles) dead_count_ = 0;
   }
   if (cleanup.has_value()) updater_->PlanCleanup(*cleanup, live);

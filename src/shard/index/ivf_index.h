@@ -73,10 +73,11 @@ class IvfIndex final : public Index {
   SavedIndex saved_ ABSL_GUARDED_BY(mutex_);
   std::vector<index::IvfFilePtr> files_ ABSL_GUARDED_BY(mutex_);  // Those of `saved_`.
   Status failure_ ABSL_GUARDED_BY(mutex_);
-  uint64_t unsaved_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Insertions since the checkpoint.
-  uint64_t dead_count_ ABSL_GUARDED_BY(mutex_) = 0;     // Deaths since all members were tested.
-  bool has_new_files_ ABSL_GUARDED_BY(mutex_) = false;  // Since the last plan.
-  size_t damaged_count_ ABSL_GUARDED_BY(mutex_) = 0;    // Of the files, at the last plan.
+  uint64_t unsaved_count_ ABSL_GUARDED_BY(mutex_) = 0;   // Insertions since the checkpoint.
+  uint64_t unmerged_count_ ABSL_GUARDED_BY(mutex_) = 0;  // And since all chunks were merged.
+  uint64_t dead_count_ ABSL_GUARDED_BY(mutex_) = 0;      // Deaths since all members were tested.
+  bool has_new_files_ ABSL_GUARDED_BY(mutex_) = false;   // Since the last plan.
+  size_t damaged_count_ ABSL_GUARDED_BY(mutex_) = 0;     // Of the files, at the last plan.
   bool has_plan_ ABSL_GUARDED_BY(mutex_) = false;
   bool has_cleaned_ ABSL_GUARDED_BY(mutex_) = false;
   // When insertions last added up to a noticeable share of the index, and those since.

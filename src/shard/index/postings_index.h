@@ -39,7 +39,6 @@ class PostingsIndex final : public Index {
   uint64_t memory_bytes() const override;
   uint64_t disk_bytes() const override;
 
-
  private:
   enum class MergeRule : uint8_t {
     kSmall,   // By size, if the result is tiny.

@@ -35,8 +35,9 @@ Status StoredVectors::Read(std::span<Request> requests) const {
   for (std::string& key : keys) key = VectorKey(field_number_, key);
   const std::vector<std::string_view> views(keys.begin(), keys.end());
   std::vector<storage::PinnedValue> values(keys.size());
-  VECTRON_ASSIGN_OR_RETURN(const std::vector<bool> found,
-                           store_->database().MultiGet(Store::kVectors, views, values, {.snapshot = snapshot_}));
+  VECTRON_ASSIGN_OR_RETURN(
+      const std::vector<bool> found,
+      store_->database().MultiGet(Store::kVectors, views, values, {.snapshot = snapshot_}));
   for (size_t i = 0; i < requests.size(); ++i) {
     Request& request = requests[i];
     request.is_found =

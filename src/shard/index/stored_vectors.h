@@ -20,7 +20,8 @@ Status ScanStoredVectors(const Store& store, size_t field_number,
 // (ADR 70). A label is a number. A vector disappears when its point is deleted or gets another one.
 class StoredVectors final : public index::VectorSource {
  public:
-  // With a `snapshot`, which must outlive this object, nothing disappears. `end` is its next number.
+  // With a `snapshot`, which must outlive this object, nothing disappears. `end` is its next
+  // number.
   StoredVectors(std::shared_ptr<const Store> store, size_t field_number,
                 const storage::Snapshot* snapshot = nullptr, Number end = 0)
       : store_(std::move(store)), field_number_(field_number), snapshot_(snapshot), end_(end) {}

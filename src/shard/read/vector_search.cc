@@ -29,7 +29,8 @@ constexpr size_t kHitBytes = 3 * sizeof(index::Hit) + sizeof(ScoredRecord);
 constexpr uint64_t kExactMatchesPerEf = 32;
 
 // Returns the ef of a search on this shard. `chosen` is the result of ReadLimits::choose_ef, or 0.
-uint32_t EfOf(const SearchQuery& query, const ReadLimits& limits, const VectorConfig& config, uint32_t chosen) {
+uint32_t EfOf(const SearchQuery& query, const ReadLimits& limits, const VectorConfig& config,
+              uint32_t chosen) {
   // A collection's ef applies to the merged result. A shard has only its share of the nearest
   // points, and a smaller graph. The exponent keeps recall level on real data (docs/adr/0028).
   constexpr double kShardExponent = -0.5;

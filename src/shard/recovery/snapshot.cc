@@ -23,7 +23,8 @@ constexpr char kIndexBytesFile[] = "/INDEX_BYTES";
 
 // Returns true if a snapshot file may be modified after it is installed.
 bool IsMutableFile(const std::string& name) {
-  constexpr std::string_view kImmutableSuffixes[] = {".sst", ".blob", ".vectors", ".postings", ".ivf"};
+  constexpr std::string_view kImmutableSuffixes[] = {".sst", ".blob", ".vectors", ".postings",
+                                                     ".ivf"};
   return std::none_of(std::begin(kImmutableSuffixes), std::end(kImmutableSuffixes),
                       [&](std::string_view suffix) { return name.ends_with(suffix); });
 }
