@@ -1,6 +1,7 @@
 #include "model/vector_values.h"
 
 #include <algorithm>
+#include <bit>
 #include <cmath>
 #include <variant>
 
@@ -12,11 +13,11 @@ namespace {
 float RoundValue(Datatype datatype, float value) {
   if (datatype == Datatype::kUint8) return value < 1 ? 0 : std::trunc(std::min(value, 255.0f));
   if (datatype == Datatype::kFloat32 || value == 0) return value;
-  // Round to the nearest float16 value.
-  constexpr int kFractionBits = 10;
-  constexpr int kExponentMin = -14;  // Subnormal values share this exponent.
-  const float unit = std::ldexp(1.0f, std::max(std::ilogb(value), kExponentMin) - kFractionBits);
-  return std::nearbyint(value / unit) * unit;
+  // Round to the nearest float16 value. Adding a float whose last bit has the same weight as that
+  // of the result rounds away the rest. Subnormal values share the exponent of 2^-14.
+  const float power = std::bit_cast<float>(std::bit_cast<uint32_t>(value) & 0x7F80'0000);
+  const float shift = std::clamp(power, 0x1p-14f, 0x1p100f) * 0x1p13f;
+  return std::copysign(std::abs(value) + shift - shift, value);
 }
 
 // Calls visit(vector_config, row) for each row. A dense vector has one row; a multivector has many.

@@ -283,8 +283,8 @@ double Probe::OrthogonalNorm(const Centroid& centroid, double product) const {
 
 // The row is `stretch` times the centroid, plus an orthogonal part. The product of the first with a
 // residual is known, so only that of the second is estimated, and adds to the error.
-const Probe::Estimates& Probe::Estimate(Measure measure, const Centroid& centroid, double product,
-                                        const PagePtr& codes) {
+Probe::Estimates& Probe::Estimate(Measure measure, const Centroid& centroid, double product,
+                                  const PagePtr& codes) {
   const double along = centroid.norm() > 0 ? product / centroid.norm() : 0;
   const double stretch = centroid.norm() > 0 ? along / centroid.norm() : 0;
   const double orthogonal_norm = OrthogonalNorm(centroid, product);

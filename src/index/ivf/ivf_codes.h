@@ -79,6 +79,12 @@ class Probe {
   enum class Measure : uint8_t { kSquaredDistance, kNegatedProduct };
   // Of each code of a matrix, in the same unit.
   struct Estimates {
+    // Lowers each value by `count` times its error, and returns the values.
+    std::span<double> Bounds(double count) {
+      for (size_t i = 0; i < values.size(); ++i) values[i] -= count * errors[i];
+      return values;
+    }
+
     std::vector<double> values;
     std::vector<double> errors;  // Standard deviations.
   };
@@ -93,8 +99,8 @@ class Probe {
   // Returns the length of the part of the row that is orthogonal to the centroid.
   double OrthogonalNorm(const Centroid& centroid, double product) const;
   // The result is valid until the next call.
-  const Estimates& Estimate(Measure measure, const Centroid& centroid, double product,
-                            const PagePtr& codes);
+  Estimates& Estimate(Measure measure, const Centroid& centroid, double product,
+                      const PagePtr& codes);
 
  private:
   // The product of a row with the signs of a code is `low` + `step` * the sum of its `entries`.

@@ -11,6 +11,8 @@ namespace {
 // To find n nodes, a search reads enough groups to see this many times n, and at least this many.
 constexpr size_t kSeenPerWanted = 8;
 constexpr size_t kGroupCountMin = 16;
+// A list that is only nearly the nearest costs an insertion little recall.
+constexpr size_t kInsertionGroupCount = 8;
 
 // The largest product in a node exceeds that of its centroid by about this share of what its radius
 // allows (optimistic routing: Bruch et al., 2024). Without it, long vectors would not be found.
@@ -68,10 +70,12 @@ void IvfTree::Put(IvfNodeId id, std::shared_ptr<const IvfNode> node) {
 }
 
 void IvfTree::Change(IvfNodeId id, absl::FunctionRef<void(IvfNode&)> change) {
-  const auto changed = std::make_shared<IvfNode>(node(id));
+  // Most changes append, which would otherwise double the capacity.
+  const auto changed = std::make_shared<IvfNode>();
+  changed->members.reserve(node(id).members.size() + 1);
+  changed->chunks.reserve(node(id).chunks.size() + (node(id).chunks.back().codes ? 0 : 1));
+  *changed = node(id);
   change(*changed);
-  changed->members.shrink_to_fit();
-  changed->chunks.shrink_to_fit();
   Put(id, changed);
 }
 
@@ -114,7 +118,9 @@ std::vector<IvfTree::Match> IvfTree::Nearest(Probe& probe, Purpose purpose, uint
                                              size_t count) const {
   if (level == node(root_).level) return {Compare(probe, purpose, root_)};
   const size_t typical_size = context_->list_size_max * 2 / 3;
-  size_t group_count = std::max(kGroupCountMin, kSeenPerWanted * count / typical_size);
+  size_t group_count =
+      std::max(purpose == Purpose::kInsertion ? kInsertionGroupCount : kGroupCountMin,
+               kSeenPerWanted * count / typical_size);
   for (;; group_count *= 2) {
     const std::vector<Match> groups = Nearest(probe, purpose, level + 1, group_count);
     std::vector<Match> nearest = Descend(probe, purpose, groups, count);
@@ -129,21 +135,23 @@ std::vector<IvfTree::Match> IvfTree::Descend(Probe& probe, Purpose purpose,
                                      ? Probe::Measure::kNegatedProduct
                                      : Probe::Measure::kSquaredDistance;
   const double optimism = OptimismOf(space()) * probe.norm();
-  // The root's centroid may be far from its members, so they are all compared exactly.
+  // The root's centroid may be far from its members, so that their estimates cannot rank them.
   const bool is_root = groups.front().id == root_;
   const size_t kept_max = is_root ? node(root_).members.size() : 3 * count + 16;
   std::vector<std::pair<double, IvfNodeId>> bounds;
+  bounds.reserve(kept_max * 3 / 2 + context_->list_size_max);
   double limit = HUGE_VAL;
   for (const Match& match : groups) {
     const IvfNode& group = node(match.id);
     ChargeWork(group.members.size() * 2 * work::kStep);
-    const Probe::Estimates* const estimates =
-        is_root ? nullptr
-                : &probe.Estimate(measure, *group.centroid, match.product, group.chunks[0].codes);
-    for (size_t i = 0; i < group.members.size(); ++i) {
-      double bound = is_root ? -HUGE_VAL : estimates->values[i] - estimates->errors[i];
-      if (seeks_products) bound -= optimism * node(group.members[i].node()).radius;
-      if (bound < limit) bounds.emplace_back(bound, group.members[i].node());
+    const std::span<double> values =
+        probe.Estimate(measure, *group.centroid, match.product, group.chunks[0].codes)
+            .Bounds(is_root ? 2 : 1);
+    for (size_t i = 0; seeks_products && i < values.size(); ++i)
+      values[i] -= optimism * node(group.members[i].node()).radius;
+    for (size_t i = 0; i < values.size(); ++i) {
+      if (values[i] < limit) [[unlikely]]
+        bounds.emplace_back(values[i], group.members[i].node());
     }
     if (bounds.size() <= (&match == &groups.back() ? kept_max : kept_max * 3 / 2)) continue;
     std::nth_element(bounds.begin(), bounds.begin() + static_cast<ptrdiff_t>(kept_max),
@@ -151,20 +159,22 @@ std::vector<IvfTree::Match> IvfTree::Descend(Probe& probe, Purpose purpose,
     limit = bounds[kept_max].first;
     bounds.resize(kept_max);
   }
-  if (!is_root) std::sort(bounds.begin(), bounds.end());
+  std::sort(bounds.begin(), bounds.end());
   const size_t compared_max = bounds.size();
   ChargeWork(compared_max * work::DistanceCost(space().row_size()));
 
   std::vector<Match> nearest;  // A heap with the farthest on top.
+  nearest.reserve(std::min(count, compared_max) + 1);
   for (size_t i = 0; i < compared_max; ++i) {
     if (nearest.size() == count && bounds[i].first > nearest.front().key) break;
     // Each step of the way to a centroid's bytes is a cache miss.
-    if (i + 3 < compared_max) {
-      __builtin_prefetch(Find(bounds[i + 3].second));
-      __builtin_prefetch(node(bounds[i + 2].second).centroid.get());
-      const std::string& bytes = node(bounds[i + 1].second).centroid->bytes();
-      for (size_t at = 0; at < bytes.size(); at += 64) __builtin_prefetch(&bytes[at]);
-    }
+    const auto ahead = [&](size_t steps) {
+      return Find(bounds[std::min(i + steps, compared_max - 1)].second);
+    };
+    __builtin_prefetch(&ahead(6)->centroid);
+    __builtin_prefetch(ahead(4)->centroid.get());
+    const std::string& bytes = ahead(2)->centroid->bytes();
+    for (size_t at = 0; at < bytes.size(); at += 64) __builtin_prefetch(&bytes[at]);
     nearest.push_back(Compare(probe, purpose, bounds[i].second));
     std::push_heap(nearest.begin(), nearest.end());
     if (nearest.size() <= count) continue;

@@ -14,7 +14,7 @@ namespace {
 using Match = IvfTree::Match;
 constexpr IvfTree::Purpose kInsertion = IvfTree::Purpose::kInsertion;
 
-constexpr size_t kSecondListCandidates = 12;
+constexpr size_t kSecondListCandidates = 8;
 // A list with less than this fraction of the maximum size is dissolved.
 constexpr size_t kSmallListDivisor = 8;
 // Splits and reassignments cause each other, for near-duplicates without end. So only the first few
@@ -373,6 +373,8 @@ Status IvfWriter::Consolidate(IvfNodeId id, size_t first_chunk, const LiveNumber
     }
     node.chunks.resize(first_chunk);
     node.chunks.push_back({node.members.size() - refs[0].first_member, JoinCodes(space_, ranges)});
+    node.members.shrink_to_fit();
+    node.chunks.shrink_to_fit();
   });
   return OkStatus();
 }
