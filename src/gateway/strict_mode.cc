@@ -106,6 +106,10 @@ Status StrictModeChecker::CheckParams(const model::SearchParams& params) const {
                     "\"oversampling\" parameter to or below {}.",
                     params.oversampling(), limit, limit));
   }
+  if (params.recall() != 0 && mode_.has_search_max_hnsw_ef()) {
+    return InvalidArgument(
+        "A recall target could exceed the limit for \"hnsw_ef\". Help: Set \"hnsw_ef\" instead.");
+  }
   return CheckAtMost(mode_.search_max_hnsw_ef(), params.ef(), "hnsw_ef");
 }
 

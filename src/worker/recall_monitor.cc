@@ -1,6 +1,7 @@
 #include "worker/recall_monitor.h"
 
 #include <absl/container/flat_hash_set.h>
+#include <xxhash.h>
 
 #include <algorithm>
 #include <cmath>
@@ -9,7 +10,6 @@
 
 #include "base/budget.h"
 #include "base/random.h"
-#include "index/vector_source.h"
 #include "shard/read/shard_reader.h"
 
 namespace vectron::worker {
@@ -143,13 +143,14 @@ uint32_t RecallMonitor::ChooseEf(const shard::DenseSearchFacts& facts, Observati
   const double target = query.params.recall() != 0 ? query.params.recall() : fallback;
   if (target == 0 || query.params.exact()) return 0;
   // A later page must repeat the search of the first.
-  search->tuned = {search->shard,
-                   query.vector_name,
-                   search->client,
-                   std::string(search->limits->tenant),
-                   query.k - std::min(query.k, query.offset),
-                   index::Fingerprint(query.vector) + facts.matching_count,
-                   facts};
+  search->tuned = {
+      search->shard,
+      query.vector_name,
+      search->client,
+      std::string(search->limits->tenant),
+      query.k - std::min(query.k, query.offset),
+      XXH3_64bits(query.vector.data(), query.vector.size() * sizeof(float)) + facts.matching_count,
+      facts};
   search->advice = tuner_.Advise(*search->tuned, target);
   return search->advice.ef;
 }

@@ -242,3 +242,6 @@ def test_effort_follows_the_recall_target(make_server, kind):
 
     body = {"query": rows[0].tolist(), "params": {"recall": 0.9, "hnsw_ef": 10}}
     assert server.http("POST", f"{PATH}/points/query", body)[0] == 400
+    server.call("PATCH", PATH, {"strict_mode_config": {"enabled": True, "search_max_hnsw_ef": 64}})
+    assert server.http("POST", f"{PATH}/points/query", body | {"params": {"recall": 1}})[0] == 400
+    assert ef() > 0

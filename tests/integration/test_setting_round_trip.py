@@ -43,6 +43,7 @@ def native(server, grpc_api, method, **fields):
 def test_index_settings_survive_a_crash_and_a_restore(server, grpc_api):
     fields = grpc_api.messages.HnswConfig.DESCRIPTOR.fields
     in_native = {field.name: True if field.type == field.TYPE_BOOL else 9 for field in fields}
+    in_native |= {field.name: 0.5 for field in fields if field.type == field.TYPE_FLOAT}
     in_native |= {f.name: f.enum_type.values[-1].number for f in fields if f.enum_type}
 
     server.call("PUT", "/collections/rest", {"vectors": VECTORS, "hnsw_config": SETTINGS})
