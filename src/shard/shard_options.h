@@ -63,12 +63,17 @@ struct ShardOptions {
   size_t write_buffer_bytes = 24 << 20;
 };
 
+// A tenant's search is exact if at most this many points match per unit of ef. A collection of that
+// size is scanned too (index/search/search_plan.cc).
+inline constexpr uint64_t kExactMatchesPerEf = 32;
+
 // What a shard knows about a search of a dense field, once it has evaluated the filter.
 struct DenseSearchFacts {
   bool is_ivf = false;
   uint64_t matching_count = 0;
   uint64_t vector_count = 0;
   uint64_t written_count = 0;  // Points that this replica has ever written.
+  uint64_t index_hash = 0;     // Changes with the index's settings.
 };
 
 // Result size limits and search parameters for one read. The CPU limit and the deadline are not set

@@ -25,6 +25,7 @@ constexpr double kDefaultIvfRecall = 0.95;
 // A search with this many times the ef, and at least the minimum, finds nearly all neighbors.
 constexpr uint32_t kReferenceEfFactor = 8;
 constexpr uint32_t kReferenceEfMin = 768;
+constexpr uint64_t kScannedCountMax = 128;
 // Learning takes this long in one go, and this share of the time.
 constexpr std::chrono::milliseconds kLearningTime{250};
 constexpr int kLearningTimeDivisor = 4;
@@ -152,6 +153,11 @@ uint32_t RecallMonitor::ChooseEf(const shard::DenseSearchFacts& facts, Observati
       XXH3_64bits(query.vector.data(), query.vector.size() * sizeof(float)) + facts.matching_count,
       facts};
   search->advice = tuner_.Advise(*search->tuned, target);
+  // So few points are scanned, and there may be any number of such tenants.
+  const uint64_t scanned_max = search->limits->tenant.empty()
+                                   ? kScannedCountMax
+                                   : shard::kExactMatchesPerEf * search->advice.ef;
+  if (facts.matching_count <= scanned_max) search->advice.is_new = false;
   return search->advice.ef;
 }
 
@@ -220,6 +226,8 @@ void RecallMonitor::Calibrate(const Sample& sample) {
   const HostedShardPtr hosted = table_.Find(sample.shard);
   if (hosted == nullptr) return;
   RecallTuner::Search search = *sample.tuned;
+  // Searches scan the vectors that are not in the graph yet, and so have a higher recall for now.
+  if (hosted->shard->backlog().vector_count > search.facts.vector_count / 10) return;
   const auto measure = [&](shard::ShardReader& reader) -> StatusOr<RecallTuner::Curve> {
     SearchExplanation explanation;
     const auto find = [&](const SearchQuery& query, uint32_t ef) -> StatusOr<std::vector<Hit>> {

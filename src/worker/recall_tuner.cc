@@ -55,7 +55,7 @@ RecallTuner::Key RecallTuner::KeyOf(const Search& search) {
           search.tenant,
           static_cast<int>(std::bit_width(search.k)),
           (rarity + 1) / 3,
-          facts.is_ivf};
+          facts.index_hash};
 }
 
 double RecallTuner::WeightOf(const Class& known, const shard::DenseSearchFacts& now) {
@@ -104,14 +104,21 @@ RecallTuner::Advice RecallTuner::Advise(const Search& search, double target) {
   return advice;
 }
 
+void RecallTuner::Evict() {
+  const auto client_of = [](const auto& entry) { return std::get<2>(entry.first); };
+  absl::flat_hash_map<uint64_t, int> counts;
+  for (const auto& entry : classes_) ++counts[client_of(entry)];
+  const auto rank_of = [&](const auto& entry) {
+    return std::pair(-counts[client_of(entry)], entry.second.used_at);
+  };
+  classes_.erase(std::min_element(classes_.begin(), classes_.end(),
+                                  [&](auto& a, auto& b) { return rank_of(a) < rank_of(b); }));
+}
+
 void RecallTuner::Record(const Search& search, const Curve& recalls) {
   const Key key = KeyOf(search);
   MutexLock lock(mutex_);
-  if (classes_.size() >= kClassCountMax && !classes_.contains(key)) {
-    classes_.erase(std::min_element(classes_.begin(), classes_.end(), [](auto& a, auto& b) {
-      return a.second.used_at < b.second.used_at;
-    }));
-  }
+  if (classes_.size() >= kClassCountMax && !classes_.contains(key)) Evict();
   Class& known = classes_[key];
   const double weight = WeightOf(known, search.facts);
   // The same query has another answer once the data has changed.

@@ -50,7 +50,7 @@ class RecallTuner {
   void Record(const Search& search, const Curve& recalls);
 
  private:
-  using Key = std::tuple<uint64_t, std::string, uint64_t, std::string, int, int, bool>;
+  using Key = std::tuple<uint64_t, std::string, uint64_t, std::string, int, int, uint64_t>;
   struct Class {
     double weight = 0;  // The number of samples, less what has faded.
     Curve means{};
@@ -62,6 +62,8 @@ class RecallTuner {
 
   static Key KeyOf(const Search& search);
   static double WeightOf(const Class& known, const shard::DenseSearchFacts& now);
+  // Drops the least recently used class of the client that has the most.
+  void Evict() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   Mutex mutex_;
   absl::flat_hash_map<Key, Class> classes_ ABSL_GUARDED_BY(mutex_);

@@ -66,6 +66,25 @@ TEST_F(RecallTunerTest, EasySearchesOfOthersChangeNothing) {
   EXPECT_EQ(Ef(search_), ef);
 }
 
+TEST_F(RecallTunerTest, AClientWithManyClassesEvictsOnlyItsOwn) {
+  Teach(search_, 20, 400);
+  const uint32_t ef = Ef(search_);
+  RecallTuner::Search other = search_;
+  other.client = ClientId(2);
+  for (int i = 0; i < 2'200; ++i) {
+    other.tenant = std::to_string(i);
+    Teach(other, 1, 1);
+  }
+  EXPECT_EQ(Ef(search_), ef);
+}
+
+TEST_F(RecallTunerTest, LearnsAgainForAnotherIndex) {
+  const uint32_t starting_ef = Ef(search_);
+  Teach(search_, 0.5, 400);
+  ++search_.facts.index_hash;
+  EXPECT_EQ(Ef(search_), starting_ef);
+}
+
 TEST_F(RecallTunerTest, LearnsAgainWhenTheDataIsReplaced) {
   const uint32_t starting_ef = Ef(search_);
   Teach(search_, 0.5, 400);

@@ -108,6 +108,12 @@ def test_manhattan_stays_on_the_graph(server):
     assert index_of(server) == ("hnsw", "only_kind")
 
 
+def test_empty_field_returns_to_the_graph_when_it_is_unpinned(server):
+    create(server, 4, **IVF)
+    server.call("PATCH", PATH, {"hnsw_config": {"kind": "auto"}})
+    wait_for_index(server, "hnsw", "fits_in_memory")
+
+
 def test_kind_changes_online_and_survives_split_backup_and_erasure(make_server, tmp_path):
     backups = f"--backup-target=default={tmp_path}/backups"
     server = make_server(backups, env=SMALL_THRESHOLDS).start()

@@ -163,7 +163,8 @@ class Documents:
         changes += [self._set_payload, self._overwrite_payload, self._clear_payload]
         frequent = [self.insert, self._count, self._search] * 3 + [self._search_terms, self._index]
         self.operations = (frequent + changes) * 2 + [self.read_all]  # like those of Registers
-        self.operations += [self._insert_batch, self._change_kind] * cluster.has_small_thresholds
+        self.operations += [self._insert_batch] * cluster.has_small_thresholds
+        self.operations += [self._change_kind] * cluster.starts_upgraded
 
     def insert(self, node, count=6):
         points = []

@@ -117,8 +117,10 @@ class Cluster:
         self._idle_operators = []
         peers = ",".join(f"{node.ip}:{INTERNAL_PORT}" for node in self.nodes)
         self._peers_flag = f"--peers={peers}"
+        # Only then can settings ask for IVF indexes. The other runs may be upgraded under faults.
+        self.starts_upgraded = world.rng.random() < 0.6
         for node in self.nodes:
-            node.arguments = [self._peers_flag, OLD_RELEASE_FLAG]
+            node.arguments = [self._peers_flag, *[OLD_RELEASE_FLAG] * (not self.starts_upgraded)]
 
     def add_node(self):
         node = Node(self, f"node-{len(self.nodes) + 1}")

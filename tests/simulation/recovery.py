@@ -196,7 +196,7 @@ def run(cluster):
     plan = Plan.draw(cluster)
     cluster.may_lose_data = True
     for node in nodes:
-        node.arguments.remove(OLD_RELEASE_FLAG)
+        node.arguments = [each for each in node.arguments if each != OLD_RELEASE_FLAG]
         node.may_exit = True
         node.serve()
     node_ids = _await_node_ids(cluster)

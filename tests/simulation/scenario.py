@@ -101,7 +101,7 @@ def _create_collection(cluster, workload):
         "read_replicas": cluster.world.rng.choice([0, "all"]),
         **dict(workload.SETTINGS),
     }
-    kind = cluster.world.rng.choice(["auto", "ivf"])
+    kind = cluster.world.rng.choice(["auto", *["ivf"] * 3 * cluster.starts_upgraded])
     body["hnsw_config"] = {"kind": kind, **body.get("hnsw_config", {})}
     cluster.world.wait_until(
         f"the creation of {workload.PATH}",

@@ -27,17 +27,16 @@ constexpr uint32_t kIvfFormat = 1;
 // `first_member` is 0, and the members.
 struct ChunkHeader {
   uint64_t checksum;
-  Number founder_end;
   IvfNodeId id;
   uint32_t founder_count;
+  uint32_t lost_founder_count;
   uint32_t first_member;
   uint32_t count;
   uint32_t level;
   float radius;
   float centroid_step;
-  uint32_t unused;
 };
-static_assert(sizeof(ChunkHeader) == 48 && sizeof(IvfMember) == 6);
+static_assert(sizeof(ChunkHeader) == 40 && sizeof(IvfMember) == 6);
 
 std::string_view StoredPartOf(const PagePtr& codes) {
   return {codes->data(), codes->size() - kNibbleLanesMax};
@@ -101,7 +100,7 @@ bool Replay(const IvfSpace& space, const IvfFilePtr& file, std::string_view dire
     node.level = header.level;
     node.radius = header.radius;
     node.founder_count = header.founder_count;
-    node.founder_end = header.founder_end;
+    node.lost_founder_count = header.lost_founder_count;
     node.chunks.resize(kept_count);
     node.chunks.push_back(chunk);
     node.members.reserve(end + header.count);
@@ -157,10 +156,11 @@ StatusOr<IvfFilePtr> WriteIvfFile(IndexFilePtr file, std::span<const IvfNodeId> 
     const size_t first = node.members.size() - chunk.count;
     chunks.push_back({chunk.count, node.level > 0 ? chunk.codes : nullptr, written,
                       written->code_bytes, ChecksumOf(chunk.codes)});
-    AppendBytesOf(ChunkHeader{chunks.back().checksum, node.founder_end, id, node.founder_count,
-                              static_cast<uint32_t>(first), static_cast<uint32_t>(chunk.count),
-                              node.level, node.radius, node.centroid->step(), 0},
-                  &directory);
+    AppendBytesOf(
+        ChunkHeader{chunks.back().checksum, id, node.founder_count, node.lost_founder_count,
+                    static_cast<uint32_t>(first), static_cast<uint32_t>(chunk.count), node.level,
+                    node.radius, node.centroid->step()},
+        &directory);
     if (first == 0) directory += node.centroid->bytes();
     for (const IvfMember member : std::span(node.members).subspan(first))
       AppendBytesOf(member, &directory);

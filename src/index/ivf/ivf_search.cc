@@ -3,7 +3,6 @@
 #include <absl/container/flat_hash_set.h>
 
 #include <algorithm>
-#include <bit>
 #include <cmath>
 #include <optional>
 #include <utility>
@@ -22,9 +21,10 @@ namespace {
 // A search sees this many codes, times ef and the root of the scope's size. So an ef gives a
 // similar recall at all sizes.
 constexpr double kCodesPerEffort = 0.4;
-// A search reads twice as many lists, up to this many times, if the last half had this share of the
-// hits. So it is slower on data without clusters, instead of less accurate.
-constexpr int kDoublingsMax = 4;
+// A search reads twice as many lists if the last half had this share of the hits. So it is slower
+// on data without clusters, instead of less accurate. A low ef asks for speed, and limits that.
+constexpr double kGrowthMax = 16;
+constexpr double kEfPerGrowth = 4;
 constexpr double kLateShareMin = 0.1;
 // These bound the memory of a search. The reads of a batch overlap.
 constexpr size_t kChunksPerBatch = 256;
@@ -132,10 +132,28 @@ Status ReadVectors(const IvfSpace& space, const VectorSource& source,
   return OkStatus();
 }
 
-Status ReadAllVectors(const IvfSpace& space, const IvfScope& scope, VectorVisitor visit) {
-  const NumberSet all = scope.selected == nullptr ? scope.live->All() : NumberSet();
+// Returns the numbers of all vectors, and some that are dead.
+NumberSet NumbersOf(const IvfState& state) {
+  NumberSet numbers;
+  for (const std::shared_ptr<const IvfBatch>& batch : state.batches)
+    numbers |= NumberSet::Of(batch->numbers);
+  for (IvfNodeId id = 0; id < state.tree->id_end(); ++id) {
+    const IvfNode* const list = state.tree->Find(id);
+    if (list == nullptr || list->level > 0 || !ChargeWork(list->members.size() * work::kLookup))
+      continue;
+    for (const IvfMember member : list->members) {
+      if (!member.is_spilled()) numbers.Add(member.number());
+    }
+  }
+  return numbers;
+}
+
+Status ReadAllVectors(const IvfState& state, const IvfScope& scope, VectorVisitor visit) {
+  const IvfSpace& space = state.tree->space();
+  NumberSet all = scope.selected != nullptr ? *scope.selected : scope.live->All();
+  if (all.size() > scope.vector_count) all &= NumbersOf(state);
   std::vector<Number> numbers;
-  for (NumberSet::Cursor it(scope.selected ? scope.selected : &all); it.valid(); numbers.clear()) {
+  for (NumberSet::Cursor it(&all); it.valid(); numbers.clear()) {
     for (; it.valid() && numbers.size() < VectorsPerBatch(space); it.Next())
       numbers.push_back(it.number());
     SearchTrace::AddCompared(numbers.size());
@@ -160,7 +178,7 @@ class IvfSearch {
   StatusOr<std::vector<Hit>> Scan() {
     SearchTrace::SetPlan("scan");
     VECTRON_RETURN_IF_ERROR(
-        ReadAllVectors(space_, scope_,
+        ReadAllVectors(state_, scope_,
                        [this](Number number, const float* vector) { return Add(number, vector); }));
     return Finish();
   }
@@ -205,16 +223,16 @@ class IvfSearch {
     visited_.clear();
     next_list_ = 0;
     dropped_bound_ = HUGE_VAL;
-    // A low ef asks for speed.
-    const int doublings_max =
-        std::min(kDoublingsMax, static_cast<int>(std::bit_width(options_.ef / 8)));
-    VECTRON_RETURN_IF_ERROR(ScanLists(probe, wanted / 2, /*round=*/0));
-    for (int round = 1;; ++round, wanted *= 2) {
-      VECTRON_RETURN_IF_ERROR(ScanLists(probe, wanted / 2, round));
+    const double total_max = wanted * std::clamp(options_.ef / kEfPerGrowth, 1.0, kGrowthMax);
+    double total = wanted / 2;
+    VECTRON_RETURN_IF_ERROR(ScanLists(probe, total, /*round=*/0));
+    for (int round = 1;; ++round) {
+      const double next = total < total_max ? std::min(2 * total, total_max) : 2 * total;
+      VECTRON_RETURN_IF_ERROR(ScanLists(probe, next - total, round));
+      total = next;
       VECTRON_RETURN_IF_ERROR(Rescore());
-      const bool is_done =
-          hits_.size() == options_.k &&
-          (round > doublings_max || CountHitsOf(round) < kLateShareMin * options_.k);
+      const bool is_done = hits_.size() == options_.k &&
+                           (total >= total_max || CountHitsOf(round) < kLateShareMin * options_.k);
       if (is_done || visited_.size() == tree_.totals().list_count)
         return dropped_bound_ < threshold_;
     }
@@ -443,7 +461,7 @@ class IvfExampleIndex final : public ExampleIndex {
       ChargeWork(queries.size() * work::DistanceCost(space_.dimension()));
       return visit({0, 0, number}, distances);
     };
-    if (points == nullptr) return ReadAllVectors(space_, scope_, compare);
+    if (points == nullptr) return ReadAllVectors(state_, scope_, compare);
     std::vector<Number> numbers;
     for (const Hit& point : *points) numbers.push_back(point.label);
     return ReadVectors(space_, *scope_.source, numbers, compare);

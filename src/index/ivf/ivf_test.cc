@@ -315,10 +315,42 @@ TEST_F(IvfTest, FilesHoldLittleGarbageAndNoneAfterErasure) {
   EXPECT_LT(bytes_per_code(), 3 * code_bytes);
   Delete([](Number number) { return number % 2 == 0; });
   Clean(Cleanup::kAllDead);
+  Checkpoint();
   Clean(Cleanup::kAllGarbage);
   EXPECT_LT(bytes_per_code(), 1.1 * code_bytes);
   const std::filesystem::directory_iterator files(dir_.path());
   EXPECT_EQ(std::distance(begin(files), end(files)), saved_.size());
+}
+
+TEST_F(IvfTest, NoCentroidResemblesAnErasedVector) {
+  Create(Metric::kDot, 64);
+  std::vector<float> secret(64);
+  secret[0] = 1e6;
+  Vectors vectors = testing::ClusteredVectors(3'000, 64, 1);
+  vectors[5] = secret;
+  Insert(vectors);
+  const auto longest_centroid = [&] {
+    const auto tree = updater_->Snapshot();
+    double norm = 0;
+    for (IvfNodeId id = 0; id < tree->id_end(); ++id)
+      norm = std::max(norm, tree->Find(id) != nullptr ? tree->node(id).centroid->norm() : 0);
+    return norm;
+  };
+  ASSERT_GT(longest_centroid(), 1'000);
+  Delete([](Number number) { return number == 6; });
+  for (int level = 0; level < 3; ++level) Clean(Cleanup::kAllDead);
+  EXPECT_LT(longest_centroid(), 20);
+  ExpectHasExactlyLiveNumbers();
+}
+
+TEST_F(IvfTest, ScanReadsOnlyThePointsThatHaveAVector) {
+  Create(Metric::kL2, 8);
+  const Vectors vectors = testing::ClusteredVectors(30, 8, 1);
+  Insert(vectors);
+  live_ = live_.After(10'000, {});
+  const SearchTrace trace;
+  EXPECT_EQ(Search(vectors[0], {}).size(), 10);
+  EXPECT_EQ(trace.vector_read_count(), 30);
 }
 
 TEST_F(IvfTest, DamagedCodesAreComputedAgain) {

@@ -72,9 +72,9 @@ struct IvfChunk {
 struct IvfNode {
   uint32_t level = 0;  // 0 for a list.
   float radius = 0;    // About the distance of the farthest row below it from its centroid.
-  // The centroid is the mean of this many members, whose numbers were below `founder_end`.
+  // The centroid is the mean of the *founders*: this many first members, and some that are gone.
   uint32_t founder_count = 0;
-  Number founder_end = 0;
+  uint32_t lost_founder_count = 0;
   std::shared_ptr<const Centroid> centroid;
   std::vector<IvfMember> members;
   std::vector<IvfChunk> chunks;  // A group has one, which stays in memory.

@@ -117,7 +117,8 @@ void IvfUpdater::PlanCleanup(Cleanup cleanup, const LiveNumbers& live) {
 
 std::optional<size_t> IvfUpdater::FirstChunkToRewrite(const IvfNode& node,
                                                       const LiveNumbers& live) const {
-  if (cleanup_ == Cleanup::kAllChunks && node.chunks.size() > 1) return 0;
+  if (MustRecenter(node, live) || (cleanup_ == Cleanup::kAllChunks && node.chunks.size() > 1))
+    return 0;
   if (node.level == 0 && cleanup_ != Cleanup::kFiles && cleanup_ != Cleanup::kAllGarbage) {
     size_t dead_count = 0;
     for (const IvfMember member : node.members) dead_count += IsKnownDead(live, member.number());
@@ -142,18 +143,25 @@ Status IvfUpdater::CleanSome(const LiveNumbers& live) {
   const uint64_t code_bytes = 2 * tree().totals().vector_count * BytesPerCode(tree().space());
   const uint64_t end_bytes = tree().totals().unsaved_bytes +
                              std::max(options_.buffer_bytes / 2, code_bytes / kFileCountTarget);
+  // Clustering a list again reads its vectors, so it takes much longer than its bytes suggest.
+  const bool may_recluster = cleanup_ == Cleanup::kAllDead || cleanup_ == Cleanup::kDead;
+  const size_t count_max = may_recluster ? 64 : SIZE_MAX;
   std::vector<IvfNodeId> ids;
-  for (; has_plan() && tree().totals().unsaved_bytes < end_bytes; planned_.pop_back()) {
+  for (; has_plan() && tree().totals().unsaved_bytes < end_bytes && ids.size() < count_max;
+       planned_.pop_back()) {
     // The node may have changed since it was planned, and so may the meaning of its id.
     const IvfNode* const node = tree().Find(planned_.back());
     const std::optional<size_t> first = node ? FirstChunkToRewrite(*node, live) : std::nullopt;
     if (!first.has_value()) continue;
     CoverageMark("ivf_list_rewritten");
     has_cleaned_ = true;
-    failure_ = writer_.Consolidate(ids.emplace_back(planned_.back()), *first, live);
+    ids.push_back(planned_.back());
+    failure_ = MustRecenter(*node, live) ? writer_.Recenter(ids.back(), live)
+                                         : writer_.Consolidate(ids.back(), *first, live);
     VECTRON_RETURN_IF_ERROR(failure_);
   }
-  const Status written = ids.empty() ? OkStatus() : Write(std::move(ids));
+  // So few lists are not worth a file, and wait for the next checkpoint.
+  const Status written = ids.empty() || may_recluster ? OkStatus() : Write(std::move(ids));
   if (!written.ok()) planned_.clear();
   return written;
 }

@@ -33,7 +33,7 @@ class IvfUpdater {
     kFiles,       // Cheap to plan.
     kDead,        // Also tests all members.
     kAllChunks,   // Also leaves one chunk per list, which is the fastest to read.
-    kAllDead,     // Leaves no member that is dead.
+    kAllDead,     // Leaves no dead member, nor one in a centroid. Takes a pass per level.
     kAllGarbage,  // Leaves no chunk in a file that is not in use at the time of planning.
   };
 
@@ -66,6 +66,9 @@ class IvfUpdater {
   uint64_t BufferBytes() const;
   // Returns the bytes in use of each of `files_`, or nullopt if it has no chunk in use.
   std::vector<std::optional<uint64_t>> MeasureFiles() const;
+  bool MustRecenter(const IvfNode& node, const LiveNumbers& live) const {
+    return cleanup_ == Cleanup::kAllDead && CountLostFounders(node, live) > 0;
+  }
   std::optional<size_t> FirstChunkToRewrite(const IvfNode& node, const LiveNumbers& live) const;
   Status Write(std::vector<IvfNodeId> ids);
 

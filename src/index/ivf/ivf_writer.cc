@@ -30,6 +30,13 @@ size_t PositionOf(const IvfNode& node, Number number) {
 
 }  // namespace
 
+size_t CountLostFounders(const IvfNode& node, const LiveNumbers& live) {
+  size_t count = node.lost_founder_count;
+  for (size_t i = 0; node.level == 0 && i < node.founder_count && i < node.members.size(); ++i)
+    count += IsKnownDead(live, node.members[i].number()) ? 1 : 0;
+  return count;
+}
+
 IvfWriter::IvfWriter(IvfTree tree, std::shared_ptr<const VectorSource> source)
     : tree_(std::move(tree)),
       space_(tree_.space()),
@@ -157,6 +164,10 @@ void IvfWriter::Remove(IvfNodeId id) {
   if (tree_.node(group).members.size() == 1) return Remove(group);
   tree_.Change(group, [&](IvfNode& node) {
     const size_t position = PositionOf(node, id);
+    if (position < node.founder_count) {
+      --node.founder_count;
+      ++node.lost_founder_count;
+    }
     const IvfChunk old = node.chunks[0];
     node.chunks[0] = {
         old.count - 1,
@@ -209,7 +220,7 @@ Status IvfWriter::Recluster(IvfNodeId id, bool may_reassign, const LiveNumbers& 
   std::vector<float> rows;
   VECTRON_ASSIGN_OR_RETURN(std::vector<Entry> entries, ReadEntries(tree_.node(id), live, &rows));
   std::vector<Entry> reassigned;
-  if (entries.size() <= size_max_ / kSmallListDivisor) {
+  if (level == 0 && entries.size() <= size_max_ / kSmallListDivisor) {
     CoverageMark("ivf_list_dissolved");
     reassigned = std::move(entries);
     id == tree_.root() ? tree_.Put(id, std::make_shared<IvfNode>(EmptyIvfNode(space_, 0)))
@@ -301,20 +312,18 @@ void IvfWriter::Found(IvfNodeId old, std::span<const Entry> entries,
 
   IvfNode node;
   node.level = tree_.node(old).level;
-  node.centroid = std::make_shared<Centroid>(mean, sorted[sorted.size() / 4]);
+  std::vector<Entry> founders;
   std::vector<const float*> rows;
   for (size_t i = 0; i < entries.size(); ++i) {
-    const IvfMember member = entries[i].member;
-    node.founder_end = std::max(node.founder_end, member.number() + 1);
     // The nearest one stays, so that the node is not empty.
-    if (reassigned != nullptr && !member.is_spilled() &&
-        after[i] > std::max(before[i], sorted[0])) {
-      reassigned->push_back(entries[i]);
-    } else {
-      node.members.push_back(member);
-      rows.push_back(entries[i].row);
-    }
+    const bool moves = reassigned != nullptr && !entries[i].member.is_spilled() &&
+                       after[i] > std::max(before[i], sorted[0]);
+    (moves ? *reassigned : founders).push_back(entries[i]);
+    if (moves) continue;
+    node.members.push_back(entries[i].member);
+    rows.push_back(entries[i].row);
   }
+  node.centroid = std::make_shared<Centroid>(MeanOf(founders), sorted[sorted.size() / 4]);
   node.members.shrink_to_fit();
   node.founder_count = static_cast<uint32_t>(rows.size());
   node.chunks = {{rows.size(), EncodeRows(space_, *node.centroid, rows)}};
@@ -333,6 +342,11 @@ void IvfWriter::Found(IvfNodeId old, std::span<const Entry> entries,
   AppendToNearest(founded.level + 1, {IvfMember(id), RowOf(id).data()});
 }
 
+Status IvfWriter::Recenter(IvfNodeId id, const LiveNumbers& live) {
+  VECTRON_RETURN_IF_ERROR(Recluster(id, /*may_reassign=*/false, live));
+  return SplitFullNodes(live);
+}
+
 Status IvfWriter::Consolidate(IvfNodeId id, size_t first_chunk, const LiveNumbers& live) {
   const IvfNode& old = tree_.node(id);
   if (old.level > 0) {
@@ -340,17 +354,11 @@ Status IvfWriter::Consolidate(IvfNodeId id, size_t first_chunk, const LiveNumber
     return OkStatus();
   }
   size_t live_count = 0;
-  size_t founder_count = 0;
-  for (const IvfMember member : old.members) {
-    if (IsKnownDead(live, member.number())) continue;
-    ++live_count;
-    founder_count += member.number() < old.founder_end ? 1 : 0;
-  }
-  // This also erases a centroid that tells more of deleted vectors than of live ones.
+  for (const IvfMember member : old.members) live_count += !IsKnownDead(live, member.number());
   if (live_count < old.members.size() &&
-      (live_count <= size_max_ / kSmallListDivisor || 2 * founder_count < old.founder_count)) {
-    VECTRON_RETURN_IF_ERROR(Recluster(id, /*may_reassign=*/true, live));
-    return SplitFullNodes(live);
+      (live_count <= size_max_ / kSmallListDivisor ||
+       2 * CountLostFounders(old, live) > old.founder_count + old.lost_founder_count)) {
+    return Recenter(id, live);
   }
 
   std::vector<IvfChunkRef> refs;
@@ -364,7 +372,12 @@ Status IvfWriter::Consolidate(IvfNodeId id, size_t first_chunk, const LiveNumber
     for (size_t r = 0; r < refs.size(); ++r) {
       for (size_t i = 0; i < old.chunks[refs[r].chunk].count; ++i) {
         const IvfMember member = old.members[refs[r].first_member + i];
-        if (IsKnownDead(live, member.number())) continue;
+        if (IsKnownDead(live, member.number())) {
+          const uint32_t lost = refs[r].first_member + i < old.founder_count ? 1 : 0;
+          node.founder_count -= lost;
+          node.lost_founder_count += lost;
+          continue;
+        }
         node.members.push_back(member);
         if (ranges.empty() || ranges.back().codes != codes[r] || ranges.back().end != i)
           ranges.push_back({codes[r], i, i});

@@ -31,6 +31,8 @@ class IvfWriter {
   // Replaces the chunks of a node from `first_chunk` on by one, without their dead members. If that
   // leaves few members, or few of those that made the centroid, clusters the rest again.
   Status Consolidate(IvfNodeId id, size_t first_chunk, const LiveNumbers& live);
+  // Clusters the live members of a node again, so that no other is part of a centroid.
+  Status Recenter(IvfNodeId id, const LiveNumbers& live);
 
  private:
   struct Entry {
@@ -75,5 +77,8 @@ class IvfWriter {
 inline bool IsKnownDead(const LiveNumbers& live, Number number) {
   return number < live.end() && !live.Contains(number);
 }
+
+// Includes those that are dead, but still members.
+size_t CountLostFounders(const IvfNode& node, const LiveNumbers& live);
 
 }  // namespace vectron::index

@@ -82,6 +82,7 @@ class Index {
 
   const IndexDefinition& definition() const { return definition_; }
   const std::string& key() const { return key_; }
+  uint64_t key_hash() const { return key_hash_; }
   bool is_graph() const { return definition_.kind() == IndexDefinition::DENSE; }  // A DenseIndex.
   bool is_ivf() const { return definition_.kind() == IndexDefinition::IVF; }
 
@@ -131,6 +132,7 @@ class Index {
  private:
   const IndexDefinition definition_;
   const std::string key_;
+  const uint64_t key_hash_ = std::hash<std::string>()(key_);
 };
 
 using IndexPtr = std::shared_ptr<Index>;

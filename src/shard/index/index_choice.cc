@@ -38,7 +38,7 @@ IndexChoices IndexChoicesOf(const ShardState& state) {
   for (const size_t field_number : OpenFieldsOf(state, schema)) {
     (UsesIvf(schema.vector(field_number)) ? choices.saved_graph_bytes : choices.graph_bytes) +=
         EstimateGraphBytes(state.indexes.SettingsOf(schema, field_number),
-                           view->state.totals.vector_counts[field_number]);
+                           std::max<uint64_t>(view->state.totals.vector_counts[field_number], 1));
   }
   for (const IndexSet::Members members = state.indexes.members(); const auto& member : *members) {
     const size_t field_number = member.index->definition().field_number();

@@ -256,7 +256,12 @@ Status IvfIndex::Save(SaveRule rule, const LiveNumbers& live, Mutex&) {
   if (rule == SaveRule::kErase) {
     is_erasing_ = true;
     const absl::Cleanup resume = [this] { is_erasing_ = false; };
-    VECTRON_RETURN_IF_ERROR(CleanAll(Cleanup::kAllDead, live));
+    const auto height = [this] {
+      const index::IvfStatePtr state = ivf();
+      return state->tree->node(state->tree->root()).level;
+    };
+    for (uint32_t level = 0; level <= height(); ++level)
+      VECTRON_RETURN_IF_ERROR(CleanAll(Cleanup::kAllDead, live));
     VECTRON_RETURN_IF_ERROR(CleanAll(Cleanup::kAllGarbage, live));
   }
   MutexLock lock(update_mutex_);

@@ -24,10 +24,6 @@ constexpr uint32_t kHitCountMax = uint32_t{1} << 28;
 // Memory per search hit, summed over the representations of a hit that are alive at the same time.
 constexpr size_t kHitBytes = 3 * sizeof(index::Hit) + sizeof(ScoredRecord);
 
-// A tenant's search is exact if at most this many points match per unit of ef. A collection of that
-// size is scanned too (index/search/search_plan.cc).
-constexpr uint64_t kExactMatchesPerEf = 32;
-
 // Returns the ef of a search on this shard. `chosen` is the result of ReadLimits::choose_ef, or 0.
 uint32_t EfOf(const SearchQuery& query, const ReadLimits& limits, const VectorConfig& config,
               uint32_t chosen) {
@@ -86,7 +82,7 @@ StatusOr<VectorSearch::Hits> VectorSearch::FindByVector() {
 
   const DenseSearchFacts facts{entry->ivf != nullptr, matching_count,
                                context_.view().state.totals.vector_counts[field_number_],
-                               context_.view().live->end() - 1};
+                               context_.view().live->end() - 1, entry->index->key_hash()};
   const bool may_choose = config.kind == VectorKind::kDense && limits_.choose_ef != nullptr;
   index::SearchOptions options = MakeOptions(config, may_choose ? limits_.choose_ef(facts) : 0);
   const auto* const dense =
