@@ -52,7 +52,7 @@ class Corpus:
 
     def recall(self, number, ids):
         scores = [self.rows(each, 1)[0] @ self.measured[number] for each in ids]
-        return np.mean(np.array(scores) >= self.best_scores[number].min() - 1e-4)
+        return float(np.mean(np.array(scores) >= self.best_scores[number].min() - 1e-4))
 
 
 def varint(number):
