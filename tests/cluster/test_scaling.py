@@ -165,7 +165,8 @@ def test_invalid_requests_are_rejected(make_cluster):
 def test_shards_follow_the_data(make_cluster):
     node = make_cluster(1, "--memory-limit-bytes=256MiB").nodes[0]  # Shards split at 19 MiB.
     size, point_count = 4_096, 1_500  # 23 MiB
-    vectors = {"size": size, "distance": "Dot", "hnsw_config": {"m": 4, "ef_construct": 4}}
+    graph = {"kind": "hnsw", "m": 4, "ef_construct": 4}
+    vectors = {"size": size, "distance": "Dot", "hnsw_config": graph}
     # With codes, the vectors would only be cached, and would not count toward the shard's size.
     node.call("PUT", PATH, {"vectors": vectors, "quantization_config": "Disabled"})
     assert shard_count(node) == 1

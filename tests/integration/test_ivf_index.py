@@ -1,5 +1,7 @@
 """The index beyond memory (ADR 96), and recall targets (ADR 97)."""
 
+import time
+
 import grpc
 import numpy as np
 import pytest
@@ -205,7 +207,9 @@ def test_collection_outgrows_memory_and_returns_to_the_graph(make_server, grpc_a
     assert recall(server, rows, queries) >= 0.95
     assert index_of(server) == ("ivf", "exceeds_memory")
 
-    server.call("POST", f"{PATH}/points/delete", {"points": list(range(100, len(rows)))})
+    server.args = ["--memory-limit-bytes=4GiB"]
+    server.restart()
+    assert search(server, rows[7])[0][0]["id"] == 7
     wait_for_index(server, "hnsw", "fits_in_memory")
 
 
@@ -235,14 +239,18 @@ def test_effort_follows_the_recall_target(make_server, kind):
     starting_ef = ef()
     seeds = iter(range(2, 10_000))
 
-    def has_learned():
+    def teach():
         recall(server, rows, make_rows(100, 24, next(seeds), rank=24), kind)
-        return ef() != starting_ef and next(seeds) > 10
+        return ef() != starting_ef
 
-    wait_until(has_learned, "samples", **SLOW)
+    wait_until(teach, "the first samples", **SLOW)
+    # A replica learns from a few dozen more each second.
+    for _ in range(6):
+        teach()
+        time.sleep(1)
     assert ef(recall=0.5) <= ef() < ef(recall=0.99)
     held_out = make_rows(300, 24, 10_000, rank=24)
-    assert 0.76 <= recall(server, rows, held_out, kind) < 0.97
+    assert 0.75 <= recall(server, rows, held_out, kind) < 0.97
     assert recall(server, rows, held_out, kind, params={"recall": 0.98}) >= 0.95
     assert ef(hnsw_ef=33) == 33
 

@@ -21,9 +21,10 @@ def make_rows(count, dimension, seed):
 
 
 def load(server, grpc_api, rows):
-    """Creates a collection with default settings. Retries writes while the node is overloaded."""
+    """Creates a collection that keeps its graph. Retries writes while the node is overloaded."""
     v1 = grpc_api.messages
-    server.call("PUT", PATH, {"vectors": {"size": rows.shape[1], "distance": "Cosine"}})
+    vectors = {"size": rows.shape[1], "distance": "Cosine"}
+    server.call("PUT", PATH, {"vectors": vectors, "hnsw_config": {"kind": "hnsw"}})
 
     def store(request):
         try:
