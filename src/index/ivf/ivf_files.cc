@@ -145,7 +145,8 @@ StatusOr<IvfFilePtr> WriteIvfFile(IndexFilePtr file, std::span<const IvfNodeId> 
   constexpr size_t kBufferBytes = 256 << 10;
   RateLimitedFile out(file->path(), runtime, /*bytes_per_second_max=*/0);
   VECTRON_RETURN_IF_ERROR(out.Open());
-  const auto written = std::make_shared<IvfFile>(std::move(file));
+  const auto written = std::make_shared<IvfFile>();
+  written->file = std::move(file);
   std::string buffer;
   std::string directory;
   AppendBytesOf(tree->root(), &directory);
@@ -191,7 +192,7 @@ StatusOr<IvfTree> LoadIvfTree(std::shared_ptr<const IvfContext> context,
   for (const IndexFilePtr& file : files) {
     VECTRON_ASSIGN_OR_RETURN(const IndexFileReader::Directory directory,
                              IndexFileReader(*file).ReadDirectory(kIvfMagic, kIvfFormat));
-    loaded->push_back(std::make_shared<IvfFile>(file, directory.offset, directory.file_bytes));
+    loaded->emplace_back(new IvfFile{file, directory.offset, directory.file_bytes});
     const std::string_view bytes = directory.bytes;
     if (bytes.size() < sizeof(IvfNodeId) ||
         !Replay(tree.space(), loaded->back(), bytes.substr(sizeof(IvfNodeId)), &nodes)) {

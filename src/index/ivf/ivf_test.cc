@@ -40,12 +40,13 @@ class IvfTest : public ::testing::Test {
  protected:
   void Create(Metric metric, size_t dimension, size_t list_size_max = 48) {
     metric_ = metric;
-    options_ = {std::make_shared<IvfContext>(IvfSpace(metric, dimension), list_size_max), source_,
-                &SystemRuntime(),
-                [this]() -> StatusOr<IndexFilePtr> {
-                  return std::make_shared<IndexFile>(dir_.Join(std::to_string(++file_count_)));
-                },
-                /*buffer_bytes=*/256 << 10};
+    options_ = {
+        std::make_shared<IvfContext>(IvfContext{IvfSpace(metric, dimension), list_size_max}),
+        source_, &SystemRuntime(),
+        [this]() -> StatusOr<IndexFilePtr> {
+          return std::make_shared<IndexFile>(dir_.Join(std::to_string(++file_count_)));
+        },
+        /*buffer_bytes=*/256 << 10};
     updater_ = IvfUpdater::Open(options_, {}).value();
   }
 

@@ -52,9 +52,9 @@ Status IvfIndex::Load(const std::shared_ptr<const Store>& store, const LiveNumbe
   const ShardEnvironment& environment = context_->environment;
   const index::IvfUpdater::Options options{
       std::make_shared<index::IvfContext>(
-          index::IvfSpace(config_.metric, config_.dimension),
-          TestValueOr(&TestConfig::ivf_list_size_max, index::kIvfListSizeMax),
-          environment.ivf_pages),
+          index::IvfContext{index::IvfSpace(config_.metric, config_.dimension),
+                            TestValueOr(&TestConfig::ivf_list_size_max, index::kIvfListSizeMax),
+                            environment.ivf_pages}),
       std::make_shared<StoredVectors>(store, definition().field_number()), environment.runtime,
       [context = context_] { return context->directory.NewFile(".ivf"); }, buffer_bytes_};
   SavedIndex checkpoint = saved();
