@@ -172,7 +172,8 @@ TEST_F(RestApiTest, DescribesACollection) {
       R"("sparse_vectors":{"words":{"modifier":"idf"}},"shard_number":3,)"
       R"("replication_factor":3,"write_consistency_factor":2,"on_disk_payload":true},)"
       R"("hnsw_config":{"m":8,"ef_construct":64,"full_scan_threshold":0,"max_indexing_threads":0,)"
-      R"("on_disk":false},"optimizer_config":{"deleted_threshold":0,"vacuum_min_vector_number":100,)"
+      R"("on_disk":false,"kind":"auto","recall":0},)"
+      R"("optimizer_config":{"deleted_threshold":0,"vacuum_min_vector_number":100,)"
       R"("default_segment_number":1,"indexing_threshold":10000,"flush_interval_sec":0},)"
       R"("wal_config":{"wal_capacity_mb":1,"wal_segments_ahead":0},)"
       R"("quantization_config":null,"quantization":"Disabled"},"payload_schema":{}})");
