@@ -117,19 +117,20 @@ def test_shards_of_a_split_are_salvaged(make_cluster, salvage, tmp_path):
 def test_entries_after_a_lost_batch_of_a_split_are_salvaged(make_cluster, salvage):
     (node,) = make_cluster(1).nodes
     create(node, shard_number=2)
-    write(node)
+    count = 200  # From 256 KiB on, the new shard would truncate its log at any moment.
+    write(node, range(count))
     node.client("admin", "reshard", collection="c", shards=1)
-    write(node, [POINT_COUNT])
+    write(node, [count])
     node.kill9()
     for path in node.data_dir.glob("shards/*/state-*"):
         shutil.rmtree(path)
     log = files_of_kind(node.data_dir, "log")[0]
     data = bytearray(log.read_bytes())
-    data[-100_000] ^= 1  # The log ends with the points of two sources, of 150 KB each.
+    data[-60_000] ^= 1  # The log ends with the points of two sources, of 100 KB each.
     log.write_bytes(data)
     assert "are LOST, starting at entry" in salvage(node).stdout
     found = read(node.start())
-    assert POINT_COUNT in found and len(found) < POINT_COUNT
+    assert count in found and len(found) < count
 
 
 def test_interrupted_split_finishes_after_a_salvage(make_cluster, salvage):
