@@ -51,6 +51,7 @@ class MemoryLimit {
   // Fails unless `bytes` is less than GrowthBytesLeft: with UNAVAILABLE, which callers retry, if
   // memory is about to be freed, and otherwise with MEMORY_FULL.
   Status CheckGrowth(uint64_t bytes) const;
+  bool is_freeing() const { return is_freeing_; }
   void set_is_freeing(bool is_freeing) { is_freeing_ = is_freeing; }
   // A restart loads each shard's last checkpoint. If data was deleted after the checkpoint, the
   // restart needs more memory than is now in use, so the shard reserves the difference. This

@@ -69,6 +69,7 @@ FailureDetector::Changes FailureDetector::Tick(TimePoint now) {
     }
     if (peer.disk_full_ticks > 0) --peer.disk_full_ticks;
     if (peer.memory_left_ticks > 0) --peer.memory_left_ticks;
+    if (peer.freeing_ticks > 0) --peer.freeing_ticks;
     if (peer.disk_stalled_ticks > 0) --peer.disk_stalled_ticks;
     if (peer.congested_ticks > 0) --peer.congested_ticks;
     if (std::exchange(peer.saw_congestion, false)) {
@@ -114,6 +115,8 @@ void FailureDetector::OnStatusMessage(NodeId peer, std::string_view message) {
   const int lifetime_ticks = 3 * options_.missed_ticks_max;
   if (message == kCongested) it->second.congested_ticks = CongestedTicks();
   if (message == kDiskStalled) it->second.disk_stalled_ticks = lifetime_ticks;
+  // It outlasts the reports that it qualifies, which may arrive a tick later.
+  if (message == kFreeingMemory) it->second.freeing_ticks = lifetime_ticks + 1;
   // With kDiskFull, the peer is low on space. With kDiskExhausted, it cannot even write its log.
   if (message == kDiskFull || message == kDiskExhausted) {
     it->second.disk_full_ticks = lifetime_ticks;
@@ -182,6 +185,12 @@ bool FailureDetector::HasMemoryFor(NodeId peer, uint64_t bytes) const {
   const Peer& peer_state = it->second;
   return peer_state.pressure == MemoryPressure::kNormal &&
          (peer_state.memory_left_ticks == 0 || bytes < peer_state.memory_left_bytes);
+}
+
+bool FailureDetector::IsFreeingMemory(NodeId peer) const {
+  MutexLock lock(mutex_);
+  const auto it = peers_.find(peer);
+  return it != peers_.end() && it->second.freeing_ticks > 0;
 }
 
 std::vector<NodeId> FailureDetector::Watched() const {

@@ -85,6 +85,9 @@ class FailureDetector {
   // Every host repeatedly reports how much more memory it can use for new data
   // (MemoryLimit::GrowthBytesLeft). Expires like PressureMessage.
   static std::string MemoryLeftMessage(uint64_t bytes) { return "g" + std::to_string(bytes); }
+  // Sent before those two while a host has no memory left, but expects to free some. Expires like
+  // PressureMessage.
+  static constexpr std::string_view kFreeingMemory = "f";
   // Sent while a host's free disk space is below the configured minimum, so that it rejects new
   // data. Expires like PressureMessage.
   static constexpr std::string_view kDiskFull = "d";
@@ -97,6 +100,7 @@ class FailureDetector {
   MemoryPressure PressureOf(NodeId peer) const;
   // Returns false if `peer` has recently reported that it lacks the memory to add `bytes`.
   bool HasMemoryFor(NodeId peer, uint64_t bytes) const;
+  bool IsFreeingMemory(NodeId peer) const;
   // Records whether this host's own disk is stalled. Pass the host's node id if it is, or else 0.
   void SetLocalDiskStalled(NodeId self);
   // Checks whether disk faults keep `members` from forming a quorum for a write of kind `use`. A
@@ -123,6 +127,7 @@ class FailureDetector {
     bool saw_congestion = false;  // This host observed congestion since the last tick.
     uint64_t memory_left_bytes = 0;
     int memory_left_ticks = 0;  // Ticks until `memory_left_bytes` expires.
+    int freeing_ticks = 0;      // Ticks until the last kFreeingMemory expires.
   };
 
   // How long a link counts as congested: twice the failure timeout that applies to such a link.

@@ -21,6 +21,8 @@ constexpr std::chrono::seconds kMakeRoomTimeout{5};
 constexpr std::chrono::seconds kUnloadRetryDelay{30};
 // On a full node, writes wait this long for a shard to become idle, or for a move to begin.
 constexpr std::chrono::seconds kReliefTimeout{2};
+// After a move, searches and checkpoints may hold the old graph for a while.
+constexpr std::chrono::seconds kGraphReleaseTimeout{30};
 // Background work may take several calls, such as those of a backup.
 constexpr std::chrono::seconds kBackgroundIdleTime{2};
 
@@ -97,9 +99,9 @@ void Unloader::Run() {
 void Unloader::UpdateIsFreeing(TimePoint now) {
   MemoryLimit& memory = *environment_.memory;
   if (!chooser_.has_value()) chooser_.emplace(&memory);
-  const bool is_moving = chooser_->Update(environment_.table->All(), now);
-  if (memory.GrowthBytesLeft() > 0) relieved_at_ = now;
-  memory.set_is_freeing(is_moving || now < relieved_at_ + kReliefTimeout);
+  if (chooser_->Update(environment_.table->All(), now)) freeing_until_ = now + kGraphReleaseTimeout;
+  if (memory.GrowthBytesLeft() > 0) freeing_until_ = std::max(freeing_until_, now + kReliefTimeout);
+  memory.set_is_freeing(now < freeing_until_);
 }
 
 Duration Unloader::IdleTimeMin(uint64_t wanted_bytes) const {
@@ -184,7 +186,7 @@ bool Unloader::Unload(const HostedShard& hosted) {
   }
   if (!unloaded.value_or(false)) return false;
   unload_count_.Increment();
-  relieved_at_ = environment_.runtime->Now();
+  freeing_until_ = std::max(freeing_until_, environment_.runtime->Now() + kReliefTimeout);
   return true;
 }
 

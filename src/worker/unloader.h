@@ -71,7 +71,7 @@ class Unloader {
   prometheus::Counter& unload_count_;
   std::map<ShardId, TimePoint> retry_at_;  // After errors. For the thread.
   // For the thread.
-  TimePoint relieved_at_;  // When memory was last not full, or a shard left.
+  TimePoint freeing_until_;  // See MemoryLimit::CheckGrowth.
   std::optional<IndexChooser> chooser_;
   std::atomic<bool> is_stopping_{false};
 

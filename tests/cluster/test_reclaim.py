@@ -27,7 +27,7 @@ def call(node, method, path, body=None):
     return response["result"]
 
 
-def create(node, name, size=DIMENSION, shards=1):
+def create(node, name, size=DIMENSION, shards=1, kind="hnsw"):
     call(
         node,
         "PUT",
@@ -35,7 +35,7 @@ def create(node, name, size=DIMENSION, shards=1):
         {
             "vectors": {"size": size, "distance": "Euclid"},
             "shard_number": shards,
-            "hnsw_config": {"kind": "hnsw", "m": 4, "ef_construct": 8},
+            "hnsw_config": {"kind": kind, "m": 4, "ef_construct": 8},
             "quantization_config": "Disabled",  # so that vectors fill the memory, and not a cache
         },
     )
@@ -61,7 +61,7 @@ def upsert(node, batch, name="big"):
         ) as connection:
             connection.request(
                 "PUT",
-                f"/collections/{name}/points",
+                f"/collections/{name}/points?timeout=80",
                 f'{{"points":[{points}]}}',
                 {"Content-Type": "application/json"},
             )
@@ -188,14 +188,33 @@ def test_sparse_vectors_with_unique_indices_stay_within_the_limit(make_server):
     assert_stayed_within_limit(node)
 
 
+def lead_from_first_node(cluster):
+    """Moves the leader of the only shard. Returns the id of each node."""
+    cluster.wait_healthy()
+    node, shard = cluster.nodes[0], cluster.shards()[0]
+    ids = {cluster.node_of(r["node_id"]): r["node_id"] for r in shard["replicas"]}
+    node.client("admin", "transfer-leader", "--shard", shard["shard_id"], "--to", ids[node])
+    return ids
+
+
+def test_follower_that_outgrows_its_memory_makes_writes_wait(make_cluster):
+    cluster = make_cluster(node_args=[[], [], ["--memory-limit-bytes=128MiB"]])
+    node, _, small_node = cluster.nodes
+    create(node, "big", kind="auto")
+    lead_from_first_node(cluster)
+    for batch in range(100):  # 78 MiB. Writes stop at 85 MiB, including the rest of the process.
+        status, response = upsert(node, batch)
+        assert status == 200, response
+    wait_until(lambda: "as ivf" in small_node.log(), "the IVF index", **SLOW)
+    assert "IVF" not in node.log()
+    cluster.check_replicas(timeout_s=180)
+
+
 def test_follower_with_less_memory_than_the_leader_stays_within_its_limit(make_cluster):
     cluster = make_cluster(node_args=[[], [], LIMIT_ARGS])
     node, _, small_node = cluster.nodes
     create(node, "big")
-    cluster.wait_healthy()
-    shard = cluster.shards()[0]
-    ids = {cluster.node_of(r["node_id"]): r["node_id"] for r in shard["replicas"]}
-    node.client("admin", "transfer-leader", "--shard", shard["shard_id"], "--to", ids[node])
+    ids = lead_from_first_node(cluster)
     # While the follower is down, the other nodes accept more data than fits in its memory.
     small_node.stop()
     for batch in range(BATCHES_IN_LIMIT):
