@@ -1,5 +1,6 @@
 #include "index/components.h"
 
+#include <algorithm>
 #include <bit>
 #include <cstring>
 
@@ -96,6 +97,13 @@ bool AreFinite(std::span<const float> values) {
   uint32_t not_finite = 0;
   for (const float x : values) not_finite |= (std::bit_cast<uint32_t>(x) & kExponent) == kExponent;
   return not_finite == 0;
+}
+
+// Bit patterns without the sign have the same order, and the compiler can vectorize comparing them.
+float LargestComponent(std::span<const float> values) {
+  int32_t largest = 0;
+  for (const float x : values) largest = std::max(largest, std::bit_cast<int32_t>(x) & INT32_MAX);
+  return std::bit_cast<float>(largest);
 }
 
 bool FitsInBytes(const float* vector, size_t dimension) {

@@ -24,6 +24,8 @@ constexpr bool IsDatatype(uint32_t value) {
 }
 
 bool AreFinite(std::span<const float> values);
+// Returns the largest absolute value, or 0 if there is none.
+float LargestComponent(std::span<const float> values);
 // Returns whether all components are integers in 0..255, so that bytes represent them bit-exactly.
 bool FitsInBytes(const float* vector, size_t dimension);
 

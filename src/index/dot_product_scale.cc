@@ -6,6 +6,8 @@
 #include <cmath>
 #include <cstdint>
 
+#include "index/components.h"
+
 namespace vectron::index {
 namespace {
 
@@ -13,14 +15,6 @@ namespace {
 // enough that this component times the smallest float is not subnormal, and low enough that a dot
 // product with a vector of the largest supported norm does not overflow.
 constexpr int kScaledExponent = 30;
-
-// Returns the largest absolute value in `vector`. Compares bit patterns without the sign bit, which
-// have the same order as the absolute values and are faster to compare.
-float LargestComponent(std::span<const float> vector) {
-  uint32_t largest = 0;
-  for (const float x : vector) largest = std::max(largest, std::bit_cast<uint32_t>(x) << 1 >> 1);
-  return std::bit_cast<float>(largest);
-}
 
 // Maps x in (0, FLT_MIN) to a subnormal float, preserving order but not magnitude. A plain cast
 // would round most such values to 0. Instead, the result's 23 mantissa bits encode x as an 8-bit

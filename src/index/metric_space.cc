@@ -136,13 +136,13 @@ float MetricSpace::DoublePrecisionDistance(const float* query, const float* row)
   return static_cast<float>(std::clamp<double>(sum, -FLT_MAX, FLT_MAX));
 }
 
-double MetricSpace::NormOf(const float* vector) const {
-  const auto* row = reinterpret_cast<const std::byte*>(vector);
+double MetricSpace::NormOf(std::span<const float> values) const {
+  const auto* row = reinterpret_cast<const std::byte*>(values.data());
   float squared_norm = 0;
-  kernels_->dot_floats(vector, &row, 1, dimension_, &squared_norm);
+  kernels_->dot_floats(values.data(), &row, 1, values.size(), &squared_norm);
   return squared_norm > kSumOfSquaresMin && squared_norm < kSumOfSquaresMax
              ? std::sqrt(static_cast<double>(squared_norm))
-             : PreciseNorm(vector, dimension_);
+             : PreciseNorm(values.data(), values.size());
 }
 
 }  // namespace vectron::index

@@ -36,7 +36,8 @@ class MetricSpace {
   // Results are clamped to finite values.
   void FloatDistances(const PreparedQuery& prepared, const std::byte* const* rows, size_t count,
                       float* distances) const;
-  double NormOf(const float* vector) const;
+  double NormOf(const float* vector) const { return NormOf({vector, dimension_}); }
+  double NormOf(std::span<const float> values) const;
 
  private:
   float DoublePrecisionDistance(const float* query, const float* row) const;

@@ -8,6 +8,7 @@
 #include <memory>
 #include <utility>
 
+#include "index/components.h"
 #include "index/postings/posting_list.h"
 
 namespace vectron::index {
@@ -38,13 +39,6 @@ std::string EmptyCodes(const IvfSpace& space, size_t count) {
   return std::string(count * BytesPerCode(space) + kNibbleLanesMax, '\0');
 }
 
-// Compares bit patterns, which the compiler can vectorize.
-float PeakOf(std::span<const float> row) {
-  int32_t peak = 0;
-  for (const float x : row) peak = std::max(peak, std::bit_cast<int32_t>(x) & INT32_MAX);
-  return std::bit_cast<float>(peak);
-}
-
 int RoundToInt(float x) { return static_cast<int>(x + std::copysign(0.5f, x)); }
 
 }  // namespace
@@ -57,7 +51,7 @@ IvfSpace::IvfSpace(Metric metric, size_t dimension, const Kernels& kernels)
 void IvfSpace::MakeRow(const float* vector, float* row) const {
   Normalize(vector, row);
   std::fill(row + dimension(), row + row_size(), 0.0f);
-  if (PeakOf({row, dimension()}) > kComponentMax) {
+  if (LargestComponent({row, dimension()}) > kComponentMax) {
     for (float& x : std::span(row, dimension())) x = std::clamp(x, -kComponentMax, kComponentMax);
   }
   rotation_.Apply(row);
@@ -70,14 +64,6 @@ float IvfSpace::Product(const float* a, const float* b) const {
   return product;
 }
 
-double IvfSpace::NormOfRow(const float* row) const {
-  const float square = Product(row, row);
-  if (square > 1e-30f && square < 1e30f) return std::sqrt(double{square});
-  double precise = 0;
-  for (const double x : std::span(row, row_size())) precise += x * x;
-  return std::sqrt(precise);
-}
-
 double IvfSpace::ScaleToUnit(float* row) const {
   const double norm = NormOfRow(row);
   if (norm < kComponentMin) return 0;
@@ -88,7 +74,7 @@ double IvfSpace::ScaleToUnit(float* row) const {
 
 Centroid::Centroid(std::span<const float> mean, double spread) {
   constexpr double kErrorPerSpreadMax = 0.1;
-  const float step = std::max(PeakOf(mean) / 127, kComponentMin);
+  const float step = std::max(LargestComponent(mean) / 127, kComponentMin);
   const double error = step * std::sqrt(static_cast<double>(mean.size()) / 12);
   if (error > kErrorPerSpreadMax * spread) {
     bytes_.assign(reinterpret_cast<const char*>(mean.data()), mean.size_bytes());
@@ -242,7 +228,7 @@ Probe::Probe(const IvfSpace* space, const float* row)
   if (norm_ == 0) return;
   // The magnitudes of a unit row add up to at most the root of its size. See Kernels::dot_codes.
   constexpr float kMagnitudeSumMax = 8e6f;
-  const float scale = std::min(32'767 / PeakOf(unit),
+  const float scale = std::min(32'767 / LargestComponent(unit),
                                kMagnitudeSumMax / std::sqrt(static_cast<float>(unit.size())));
   std::transform(unit.begin(), unit.end(), integers_.begin(),
                  [scale](float x) { return static_cast<int16_t>(RoundToInt(x * scale)); });

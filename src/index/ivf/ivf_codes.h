@@ -27,7 +27,7 @@ class IvfSpace : public MetricSpace {
   void MakeRow(const float* vector, float* row) const;
 
   float Product(const float* a, const float* b) const;  // One of them must have a moderate norm.
-  double NormOfRow(const float* row) const;
+  double NormOfRow(const float* row) const { return NormOf({row, row_size()}); }
   // Scales a row to unit length, unless it is zero. Returns its previous length.
   double ScaleToUnit(float* row) const;
 

@@ -211,7 +211,7 @@ void AppendChunkRefs(const IvfNode& node, std::vector<IvfChunkRef>* refs) {
 }
 
 StatusOr<std::vector<PagePtr>> ReadChunks(const IvfContext& context, const VectorSource& source,
-                                          std::span<const IvfChunkRef> refs, IvfCaching caching) {
+                                          std::span<const IvfChunkRef> refs, Caching caching) {
   const auto chunk_of = [refs](size_t i) -> auto& { return refs[i].node->chunks[refs[i].chunk]; };
   const auto key_of = [&](size_t i) {
     return PageCache::Key(chunk_of(i).file->cache_owner, chunk_of(i).offset);
@@ -246,7 +246,7 @@ StatusOr<std::vector<PagePtr>> ReadChunks(const IvfContext& context, const Vecto
       if (!chunk.file->is_damaged.exchange(true))
         VECTRON_LOG_WARN("{}; computing its codes again", read.status().ToString());
       read = EncodeAgain(context.space, source, refs[i]);
-    } else if (read.ok() && context.cache != nullptr && caching == IvfCaching::kFill) {
+    } else if (read.ok() && context.cache != nullptr && caching == Caching::kFill) {
       CoverageMark("ivf_list_read_from_file");
       context.cache->Insert(key_of(i), *read);
     }

@@ -33,12 +33,11 @@ struct IvfChunkRef {
   size_t chunk = 0;
   size_t first_member = 0;
 };
-enum class IvfCaching : uint8_t { kFill, kBypass };
 
 // Returns the codes of each chunk. The reads from disk overlap. Codes that cannot be read are
 // computed again from `source`, and their file is marked as damaged, so that it gets replaced.
 StatusOr<std::vector<PagePtr>> ReadChunks(const IvfContext& context, const VectorSource& source,
-                                          std::span<const IvfChunkRef> refs, IvfCaching caching);
+                                          std::span<const IvfChunkRef> refs, Caching caching);
 void AppendChunkRefs(const IvfNode& node, std::vector<IvfChunkRef>* refs);
 
 }  // namespace vectron::index

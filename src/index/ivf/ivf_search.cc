@@ -340,7 +340,7 @@ class IvfSearch {
   Status Estimate(Probe& probe, std::vector<IvfChunkRef>& refs, std::vector<double>& products,
                   int round) {
     VECTRON_ASSIGN_OR_RETURN(const std::vector<PagePtr> codes,
-                             ReadChunks(tree_.context(), *scope_.source, refs, IvfCaching::kFill));
+                             ReadChunks(tree_.context(), *scope_.source, refs, Caching::kFill));
     const double cursor = CursorMeasure();
     for (size_t r = 0; r < refs.size(); ++r) {
       for (size_t at = 0; r + 1 < refs.size() && at < codes[r + 1]->size(); at += 64)
@@ -356,9 +356,11 @@ class IvfSearch {
         if (!(bound < limit)) continue;
         const Number number = list.members[refs[r].first_member + i].number();
         if (!is_in_scope_(number)) continue;
-        values[i] + kCursorErrors* errors[i] < cursor
-            ? void(++earlier_count_)
-            : candidates_.push_back({bound, number, round});
+        if (values[i] + kCursorErrors * errors[i] < cursor) {
+          ++earlier_count_;
+        } else {
+          candidates_.push_back({bound, number, round});
+        }
       }
       if (candidates_.size() / 2 <= candidate_count_max_) continue;
       const auto end = candidates_.begin() + static_cast<ptrdiff_t>(candidate_count_max_);

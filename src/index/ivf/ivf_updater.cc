@@ -103,8 +103,11 @@ void IvfUpdater::PlanCleanup(Cleanup cleanup, const LiveNumbers& live) {
     if (!used[i].has_value()) continue;
     const bool is_wasteful =
         *used[i] < (cleanup == Cleanup::kAllGarbage ? file.code_bytes : file.code_bytes / 3);
-    is_wasteful || file.is_damaged ? void(evacuated_.insert(file.cache_owner))
-                                   : kept.push_back({*used[i], file.cache_owner});
+    if (is_wasteful || file.is_damaged) {
+      evacuated_.insert(file.cache_owner);
+    } else {
+      kept.push_back({*used[i], file.cache_owner});
+    }
   }
   std::sort(kept.rbegin(), kept.rend());
   for (size_t i = kFileCountTarget; i < kept.size() && kept.size() > 2 * kFileCountTarget; ++i)

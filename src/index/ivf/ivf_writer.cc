@@ -365,7 +365,7 @@ Status IvfWriter::Consolidate(IvfNodeId id, size_t first_chunk, const LiveNumber
   AppendChunkRefs(old, &refs);
   refs.erase(refs.begin(), refs.begin() + static_cast<ptrdiff_t>(first_chunk));
   VECTRON_ASSIGN_OR_RETURN(const std::vector<PagePtr> codes,
-                           ReadChunks(tree_.context(), *source_, refs, IvfCaching::kBypass));
+                           ReadChunks(tree_.context(), *source_, refs, Caching::kBypass));
   tree_.Change(id, [&](IvfNode& node) {
     node.members.resize(refs[0].first_member);
     std::vector<CodeRange> ranges;

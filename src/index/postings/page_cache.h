@@ -17,6 +17,9 @@ namespace vectron::index {
 
 using PagePtr = std::shared_ptr<const std::string>;
 
+// Whether a read puts what it has read into the cache. A pass over all data should not.
+enum class Caching : uint8_t { kFill, kBypass };
+
 // Keeps the immutable pages of all indexes of a process within one budget, and evicts the least
 // recently used. An evicted page stays valid for those who hold it. Thread-safe.
 class PageCache final : public CacheBudget::Cache {

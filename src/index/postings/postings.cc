@@ -87,8 +87,7 @@ Status Postings::CollectFromSegments(
   return ChargeWorkOrFail(work::kLookup);
 }
 
-Status Postings::ForEachTerm(const TermRange& range, TermVisitor visit,
-                             TermCursor::Caching caching) const {
+Status Postings::ForEachTerm(const TermRange& range, TermVisitor visit, Caching caching) const {
   std::vector<TermCursor> cursors;
   for (const SegmentPtr& segment : segments_)
     cursors.emplace_back(segment.get(), caching).Seek(range.begin);
@@ -147,8 +146,7 @@ StatusOr<SegmentPtr> Postings::Merge(PostingValues values, const LiveNumbers& li
     writer->Add(term, list);
     return writer->status();
   };
-  if (!members.empty())
-    VECTRON_RETURN_IF_ERROR(ForEachTerm({}, merge, TermCursor::Caching::kBypass));
+  if (!members.empty()) VECTRON_RETURN_IF_ERROR(ForEachTerm({}, merge, Caching::kBypass));
   return writer->Finish(std::move(members), segments_.back()->end());
 }
 

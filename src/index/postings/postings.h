@@ -58,7 +58,7 @@ class Postings {
   // Visits the terms in `range` in order, each with its lists, and stops at the first error.
   using TermVisitor = absl::FunctionRef<Status(std::string_view, std::span<const SegmentList>)>;
   Status ForEachTerm(const TermRange& range, TermVisitor visit,
-                     TermCursor::Caching caching = TermCursor::Caching::kFill) const;
+                     Caching caching = Caching::kFill) const;
 
   // Writes one segment that has the postings of the `live` numbers. Requires segments of one range.
   // Fails with CANCELLED once `cancelled` is set.

@@ -92,7 +92,6 @@ using SegmentPtr = std::shared_ptr<const Segment>;
 // page is charged to the current request's work budget.
 class TermCursor {
  public:
-  enum class Caching : uint8_t { kFill, kBypass };
   explicit TermCursor(const Segment* segment, Caching caching = Caching::kFill)
       : segment_(segment), caching_(caching) {}
 

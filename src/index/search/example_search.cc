@@ -246,7 +246,7 @@ class ExampleSearch {
     for (const std::vector<float>& vector : query_.MakeProbeVectors(index_.metric())) {
       VECTRON_RETURN_IF_ERROR(SearchNear(vector, NeighborCount(), &candidates).status());
     }
-    Random random(kRandomSeeds);
+    Random random(/*seed=*/8);  // Any constant makes a query repeatable.
     for (int i = 0; i < kRandomSeeds; ++i) {
       if (const auto vector = index_.RandomVector(random))
         VECTRON_RETURN_IF_ERROR(SearchNear(*vector, NeighborCount(), &candidates).status());

@@ -59,8 +59,7 @@ struct StoreState {
 // not yet processed.
 inline constexpr size_t kRecordsPerRead = 64;
 
-// Whether a read puts its blocks into RocksDB's cache. A pass over all points should not.
-enum class Caching : uint8_t { kFill, kBypass };
+using index::Caching;
 
 // Returns the options for iterating over the keys that start with `prefix`, which must not end with
 // the byte 0xff, from the key `from` on.
