@@ -29,6 +29,7 @@ class ReshardingPlannerTest : public ::testing::Test {
   cluster::ReplicaReport ReportOf(const cluster::ShardInfo& shard, ReplicaId replica) const {
     cluster::ReplicaReport report{shard.id, replica, true, Term(1), shard.epoch.conf_version, {}};
     report.stats.point_count = 1'000;
+    report.stats.unindexed_vector_count = unindexed_count_;
     report.stats.index_bytes =
         static_cast<uint64_t>(shard.range.Fraction() * static_cast<double>(data_bytes_));
     report.fence_version = collection().fence_version();
@@ -76,6 +77,7 @@ class ReshardingPlannerTest : public ::testing::Test {
   std::vector<uint64_t> capacities_;
   uint64_t data_bytes_ = 0;
   uint64_t other_bytes_ = 0;  // What else each node has in memory.
+  uint64_t unindexed_count_ = 0;
   uint64_t target_unindexed_count_ = 0;
 };
 
@@ -105,6 +107,22 @@ TEST_F(ReshardingPlannerTest, SplitWaitsForRoomAndSaysSo) {
   data_bytes_ = 5 * kGiB;
   EXPECT_EQ(Settle(), 1u);
   EXPECT_THAT(CurrentPlan().reshardings.at(0).blocked_reason(), HasSubstr("no room"));
+}
+
+TEST_F(ReshardingPlannerTest, SingleWorkerSplitsOnlyAfterALoad) {
+  Create({8 * kGiB});
+  data_bytes_ = 2 * kGiB;
+  unindexed_count_ = 30'000;
+  EXPECT_EQ(Settle(), 1u);
+  unindexed_count_ = 0;
+  EXPECT_EQ(Settle(), 2u);
+}
+
+TEST_F(ReshardingPlannerTest, SeveralWorkersSplitDuringALoad) {
+  Create({8 * kGiB, 8 * kGiB});
+  data_bytes_ = 2 * kGiB;
+  unindexed_count_ = 30'000;
+  EXPECT_EQ(Settle(), 2u);
 }
 
 TEST_F(ReshardingPlannerTest, TargetsGoToTheLargerWorker) {
