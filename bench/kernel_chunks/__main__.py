@@ -31,10 +31,11 @@ def measure(arguments, directory):
     if not generate.is_generated(arguments.data):
         generate.generate(arguments.archive, arguments.data, arguments.rows or DEFAULT_ROWS)
     workload = Workload(Passages(arguments.data, arguments.rows))
-    engines = [
-        VectronEngine(name, directory / name, workload, binary, arguments.dense_config)
-        for name, binary in arguments.binary
-    ]
+    engines = []
+    for name, binary in arguments.binary:
+        pinned = {"hnsw_config": {"kind": "ivf"}} if name in arguments.ivf else {}
+        config = arguments.dense_config | pinned
+        engines.append(VectronEngine(name, directory / name, workload, binary, config))
     if arguments.lancedb:
         refine_factor = arguments.lancedb_refine_factor
         engines.append(LanceDbEngine(LANCEDB, directory / LANCEDB, workload, refine_factor))
@@ -100,6 +101,7 @@ def parse_arguments(argv):
         metavar="[NAME=]FILE",
         help="a vectron executable; may be repeated, and ratios are relative to the first",
     )
+    add("--ivf", action="append", default=[], metavar="NAME", help="a binary that pins IVF indexes")
     add("--lancedb", action="store_true", help="also run LanceDB")
     add(
         "--phases",
@@ -136,6 +138,8 @@ def parse_arguments(argv):
     names = [name for name, _ in arguments.binary] + [LANCEDB]
     if len(set(names)) < len(names):
         parser.error(f"each --binary needs its own name, other than {LANCEDB}: --binary NAME=FILE")
+    if unknown := set(arguments.ivf) - set(names[:-1]):
+        parser.error(f"--ivf {unknown.pop()} is not the name of a --binary")
     return arguments
 
 

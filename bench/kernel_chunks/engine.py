@@ -12,7 +12,6 @@ from vectron_tools.vectron_process import cpu_seconds
 
 TIMEOUT_S = 24 * 3600
 _IDLE_CORES = 0.05
-_IDLE_WINDOW_S = 0.5
 _MEMORY_SAMPLES_PER_S = 5
 
 
@@ -26,6 +25,8 @@ class Engine(abc.ABC):
     host_bytes = 0
     # Whether it finds keywords with Vectron's text index.
     has_text_index = False
+    # Vectron's settings for the dense vector field.
+    dense_config = None
 
     def __init__(self, name, directory):
         self.name = name
@@ -93,14 +94,14 @@ class Engine(abc.ABC):
         memory = psutil.Process(self.process.pid).memory_info()
         return memory.rss - memory.shared - self.host_bytes
 
-    def wait_idle(self, timeout_s=3600):
+    def wait_idle(self, timeout_s=3600, window_s=0.5):
         """Waits until background work has ended."""
 
         def is_idle():
             self.check_running()
             before = self.cpu_s()
-            time.sleep(_IDLE_WINDOW_S)
-            return self.cpu_s() - before < _IDLE_CORES * _IDLE_WINDOW_S
+            time.sleep(window_s)
+            return self.cpu_s() - before < _IDLE_CORES * window_s
 
         wait_until(is_idle, f"{self.name} to be idle", timeout_s, interval_s=0)
 

@@ -1,7 +1,9 @@
 """The phases of the benchmark."""
 
+import bisect
 import collections
 import contextlib
+import functools
 import json
 import shutil
 import statistics
@@ -9,7 +11,7 @@ import subprocess
 import time
 import zlib
 
-from bench.harness import BenchError, MissingDependency, RequestError, load, measures
+from bench.harness import BenchError, K, MissingDependency, RequestError, load, measures
 from bench.harness.reporting import EXPECTED_ERRORS, print_status
 from vectron_tools.polling import wait_until
 
@@ -18,9 +20,12 @@ from .engine import TIMEOUT_S
 from .vectron_engine import VectronEngine
 
 # In the order in which they run. Those that change the data come last.
-PHASES = ("load", "search", "restart", "limit", "trickle", "backup", "split", "idle")
+PHASES = ("load", "search", "recall", "restart", "limit", "trickle", "backup", "split", "idle")
 _START_TIMEOUT_S = 1800
 _SLOWDOWN_MAX = 3
+_RECALLS = (0.9, 0.95, 0.97, 0.99)
+_EFS = [round(K * 2 ** (step / 4)) for step in range(32)]
+_LESSONS_PER_BATCH = 100  # A replica queues only so many searches of a client to learn from.
 _SPLIT_SEARCHES_PER_S = 5
 _IDLE_POINTS = 1000
 _IDLE_DIMENSION = 64
@@ -41,6 +46,7 @@ class Day:
         phases = self.arguments.phases
         steps = {
             "search": self._search,
+            "recall": self._recall,
             "restart": self._restart,
             "limit": self._limit,
             "trickle": self._trickle,  # It includes the backups.
@@ -77,7 +83,7 @@ class Day:
         The copy is never opened, because phases change the data.
         """
         # Another data set or other settings must not reuse the copy.
-        settings = json.dumps(self.arguments.dense_config, sort_keys=True).encode()
+        settings = json.dumps(engine.dense_config, sort_keys=True).encode()
         settings += b"text index" if engine.has_text_index else b""
         variant = f"{kept_name}-{zlib.crc32(settings + self.workload.passages.vectors[0].data):08x}"
         kept = self.arguments.keep and self.arguments.keep / engine.name / variant
@@ -134,6 +140,14 @@ class Day:
                 self._record(engine, f"search, {kind}", medians)
         for engine in self.engines:
             self._record(engine, "serving", {"memory_bytes": engine.memory_bytes()})
+
+    def _recall(self):
+        for kind in ("dense", "unrelated"):
+            searches = self.workload.searches[kind]
+            count = min(self.arguments.queries, len(searches) // 2)
+            for engine in self._vectron_engines():
+                for recall, figures in _measure_recalls(engine, searches[count:], searches[:count]):
+                    self._record(engine, f"{kind} at recall {recall}", figures)
 
     def _restart(self):
         for engine in self.engines:
@@ -325,9 +339,44 @@ def _percentiles(seconds):
     return {"p50_ms": load.percentile_ms(seconds, 50), "p99_ms": load.percentile_ms(seconds, 99)}
 
 
-def _run_searches(engine, searches):
+def _measure_recalls(engine, earlier, held_out):
+    """Yields each of _RECALLS, with what the lowest fixed ef that reaches it on `held_out` costs.
+
+    Compares that with a recall target, which the engine has only seen with the `earlier` searches.
+    """
+    with_target = {}
+    if engine.has_recall_targets():
+        for first in range(0, len(earlier), _LESSONS_PER_BATCH):
+            _run_searches(engine, earlier[first : first + _LESSONS_PER_BATCH], recall=_RECALLS[0])
+            engine.wait_idle(window_s=3)
+        # The engine soon learns from a search, so each is sent with all targets at once.
+        runs = [[_run_searches(engine, [each], recall=r) for r in _RECALLS] for each in held_out]
+        for recall, samples in zip(_RECALLS, zip(*runs)):
+            with_target[recall] = {
+                "target_recall": statistics.mean(sample["recall"] for sample in samples),
+                "target_p50_ms": statistics.median(sample["p50_ms"] for sample in samples),
+            }
+        engine.wait_idle(window_s=3)
+
+    @functools.cache
+    def run(ef):
+        return _run_searches(engine, held_out, hnsw_ef=ef)
+
+    for recall in _RECALLS:
+        ef = _EFS[
+            bisect.bisect_left(_EFS, recall, hi=len(_EFS) - 1, key=lambda e: run(e)["recall"])
+        ]
+        fixed = {
+            "fixed_ef": ef,
+            "fixed_recall": run(ef)["recall"],
+            "fixed_p50_ms": run(ef)["p50_ms"],
+        }
+        yield recall, fixed | with_target.get(recall, {})
+
+
+def _run_searches(engine, searches, **params):
     """Sends the searches one after another. Returns their latency, mean CPU time and recall."""
-    requests = [engine.prepare(search) for search in searches]
+    requests = [engine.prepare(search, **params) for search in searches]
     cpu_s = engine.cpu_s()
     seconds, results = zip(*(_timed(engine.search, request) for request in requests))
     return _percentiles(seconds) | {

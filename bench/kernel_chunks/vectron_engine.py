@@ -163,10 +163,12 @@ class VectronEngine(Engine):
                     raise BenchError(f"{self.name}: {method}: {error.details()}") from None
                 time.sleep(0.5)
 
-    def prepare(self, search):
+    def prepare(self, search, **params):
+        """`params` are those of the dense search."""
         halves = []
         if search.vector is not None:
-            halves.append({"query": search.vector.tolist(), "using": "dense"})
+            dense = {"query": search.vector.tolist(), "using": "dense"}
+            halves.append(dense | {"params": params} if params else dense)
         if search.text is not None and self.has_text_index:
             text = {"query": search.text, "syntax": False}
             halves.append({"query": {"text": text}, "using": "text"})
@@ -201,6 +203,9 @@ class VectronEngine(Engine):
         name = f"backup-{next(self._backup_numbers)}"
         self.server.call("POST", "/backups", {"name": name}, TIMEOUT_S)
         return measures.disk_bytes(self._backups) - before
+
+    def has_recall_targets(self):
+        return "vector_indexes" in self.server.call("GET", f"/collections/{_NAME}")
 
     def shard_count(self):
         response = self._call("GetCollection", native_api.encode("GetCollection", name=_NAME))

@@ -72,6 +72,13 @@ def test_a_day_and_the_reuse_of_its_loaded_data(bench, tmp_path, monkeypatch):
     assert again["engines"]["vectron"]["split"]["shards"] == 2
 
 
+def test_recall_targets_are_compared_with_fixed_efforts(bench):
+    figures = bench("--phases=load,recall", "--ivf=vectron")["engines"]["vectron"]
+    for kind in ("dense", "unrelated"):
+        assert figures[f"{kind} at recall 0.99"]["fixed_recall"] >= 0.99
+        assert figures[f"{kind} at recall 0.99"]["target_recall"] >= 0.9
+
+
 def test_recall_counts_only_the_exact_results(data):
     for kind, (search, *_) in Workload(Passages(data)).searches.items():
         others = sorted(set(range(ROWS)) - set(search.nearest))
