@@ -91,8 +91,11 @@ class _HttpEnd(End):
 
 
 class Cluster:
-    def __init__(self, world, directory, build, planted_bug, node_counts=(3, 3, 3, 3, 4, 5)):
+    def __init__(
+        self, world, directory, build, planted_bug, node_counts=(3, 3, 3, 3, 4, 5), pins_ivf=False
+    ):
         self.world = world
+        self.pins_ivf = pins_ivf
         self.network = Network(world)
         self.directory = directory
         self.may_lose_data = False  # whether a disk may fail, which excuses internal errors
@@ -101,7 +104,7 @@ class Cluster:
         (directory / "os.so").symlink_to(build / "tests/libsimulated_os.so")
         self.binary = "../vectron"
         # The other runs keep the thresholds of production, and so have long logs to replay.
-        self.has_small_thresholds = world.rng.random() < 0.75
+        self.has_small_thresholds = world.rng.random() < 0.75 or pins_ivf
         # With small thresholds and little memory, the shards of the documents split by size.
         is_tight = self.has_small_thresholds and world.rng.random() < 0.6
         self.memory_limit_bytes = 320 << 20 if is_tight else 4 << 30
@@ -118,7 +121,7 @@ class Cluster:
         peers = ",".join(f"{node.ip}:{INTERNAL_PORT}" for node in self.nodes)
         self._peers_flag = f"--peers={peers}"
         # Only then can settings ask for IVF indexes. The other runs may be upgraded under faults.
-        self.starts_upgraded = world.rng.random() < 0.6
+        self.starts_upgraded = world.rng.random() < 0.6 or pins_ivf
         for node in self.nodes:
             node.arguments = [self._peers_flag, *[OLD_RELEASE_FLAG] * (not self.starts_upgraded)]
 

@@ -23,7 +23,8 @@ ADDR_NO_RANDOMIZE = 0x40000
 SOURCE = pathlib.Path(__file__).resolve().parents[2] / "src"
 # What a seed runs, by its remainder. Those of the other remainders run scenario.py.
 SEED_PERIOD = 8
-SCENARIOS = {"clocks": (0, clocks), "recovery": (4, recovery)}
+# Those for "ivf" run it too, and create every collection with IVF indexes.
+SCENARIOS = {"clocks": (0, clocks), "ivf": (2, None), "recovery": (4, recovery)}
 DIVERGENCE_LOG = "data differs from the majority's"
 
 # `failure` is a message, and `trace_path` is set if the trace was written. `marks` are the coverage
@@ -95,7 +96,7 @@ def _run_seed(build, scratch, traces, keeps_trace, planted_bug, seed):
             cluster = Cluster(*arguments, module.NODE_COUNTS)
             run = functools.partial(module.run, cluster)
         else:
-            cluster = Cluster(*arguments)
+            cluster = Cluster(*arguments, pins_ivf=bool(seeds_of("ivf", [seed])))
             run = functools.partial(scenario.run, cluster, build / "tests/check_history")
         node_count = len(cluster.nodes)
         try:

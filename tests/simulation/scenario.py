@@ -102,6 +102,7 @@ def _create_collection(cluster, workload):
         **dict(workload.SETTINGS),
     }
     kind = cluster.world.rng.choice(["auto", *["ivf"] * 3 * cluster.starts_upgraded])
+    kind = "ivf" if cluster.pins_ivf else kind
     body["hnsw_config"] = {"kind": kind, **body.get("hnsw_config", {})}
     cluster.world.wait_until(
         f"the creation of {workload.PATH}",
