@@ -301,8 +301,8 @@ def test_status_says_how_to_use_idle_workers(cluster):
     cluster.add()
 
     def advice():
-        for _ in range(200):
-            node.call("POST", f"{PATH}/points/query", {"query": [0] * 4})
+        for _ in range(20):  # In batches, even a busy machine reaches the rate for the advice.
+            node.call("POST", f"{PATH}/points/query/batch", {"searches": [{"query": [0] * 4}] * 50})
         return node.call("GET", "/cluster/status")["advice"]
 
     assert "read-replicas --collection c --count all" in wait_until(advice)[0]

@@ -205,7 +205,9 @@ def test_query_shows_results_and_execution_by_shard(page, cluster, shirts):
 
 def test_recall_measurement_suggests_an_ef(page, noise):
     page.goto("/dashboard#/collections/noise")
-    expect(page.get_by_role("group", name="Indexed")).to_contain_text("100%5,000 vectors")
+    # Indexing gets only the CPU time that other tests leave.
+    indexed = page.get_by_role("group", name="Indexed")
+    expect(indexed).to_contain_text("100%5,000 vectors", timeout=180_000)
     page.get_by_role("link", name="Run a query").click()
     page.get_by_label("Target recall").select_option("0.95")
     button(page, "Measure recall").click()
