@@ -20,7 +20,7 @@ from .engine import TIMEOUT_S
 from .vectron_engine import VectronEngine
 
 # In the order in which they run. Those that change the data come last.
-PHASES = ("load", "search", "recall", "restart", "limit", "trickle", "backup", "split", "idle")
+PHASES = ("load", "search", "restart", "limit", "recall", "trickle", "backup", "split", "idle")
 _START_TIMEOUT_S = 1800
 _SLOWDOWN_MAX = 3
 _RECALLS = (0.9, 0.95, 0.97, 0.99)
@@ -46,9 +46,9 @@ class Day:
         phases = self.arguments.phases
         steps = {
             "search": self._search,
-            "recall": self._recall,
             "restart": self._restart,
             "limit": self._limit,
+            "recall": self._recall,
             "trickle": self._trickle,  # It includes the backups.
             "split": self._split,
         }
