@@ -98,10 +98,11 @@ class Connection:
         self.close()
 
 
-def connect(path, *, settings=None, api_key=None, startup_timeout=STARTUP_TIMEOUT_S):
+def connect(path, *, settings=None, api_key=None, startup_timeout=STARTUP_TIMEOUT_S, is_copy=False):
     """Returns a Connection to the ready server of `path`. The arguments are as in `vectron.open`.
 
-    Waits while the server recovers its data, and logs the progress.
+    Waits while the server recovers its data, and logs the progress. Set `is_copy` for a salvaged
+    copy of a cluster's node, which must leave the default internal port to the running nodes.
     """
     path = os.fsdecode(path)
     # QdrantClient takes these in the same position. They must not become directories.
@@ -115,6 +116,8 @@ def connect(path, *, settings=None, api_key=None, startup_timeout=STARTUP_TIMEOU
         settings = json.loads(json.dumps(settings, default=os.fspath))
         if reserved := sorted(_RESERVED_SETTINGS.intersection(settings)):
             raise EmbeddedError(f"embedded mode cannot set {reserved[0]}: use `vectron serve`")
+    if is_copy:
+        settings = (settings or {}) | {"internal-listen": "127.0.0.1:0"}
     try:
         os.makedirs(path, mode=0o700, exist_ok=True)
         return _connect(

@@ -40,7 +40,7 @@ def connect(path, collection, scratch_parent, api_key):
         print_status(f"reading a salvaged copy of {path}, so LOST means missing from this export")
         _copy(path.resolve(), copy)
         _salvage(copy, collection)
-        server = cleanup.enter_context(embedded.connect(copy))
+        server = cleanup.enter_context(embedded.connect(copy, is_copy=True))
         yield server, _find_collection(_rest(server), collection)
 
 
