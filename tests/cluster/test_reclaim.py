@@ -48,7 +48,7 @@ def vector_suffixes():
     return [",".join(map(str, row)) for row in rows]
 
 
-def upsert(node, batch, name="big"):
+def upsert(node, batch, name="big", query=""):
     """Writes one batch of distinct vectors, retrying on 429. Returns (status, response)."""
     points = ",".join(
         f'{{"id":{batch * BATCH + i},"vector":[0.5,{batch / 100},{suffix}]}}'
@@ -61,7 +61,7 @@ def upsert(node, batch, name="big"):
         ) as connection:
             connection.request(
                 "PUT",
-                f"/collections/{name}/points?timeout=80",
+                f"/collections/{name}/points{query}",
                 f'{{"points":[{points}]}}',
                 {"Content-Type": "application/json"},
             )
@@ -203,7 +203,7 @@ def test_follower_that_outgrows_its_memory_makes_writes_wait(make_cluster):
     create(node, "big", kind="auto")
     lead_from_first_node(cluster)
     for batch in range(100):  # 78 MiB. Writes stop at 85 MiB, including the rest of the process.
-        status, response = upsert(node, batch)
+        status, response = upsert(node, batch, query="?timeout=80")
         assert status == 200, response
     wait_until(lambda: "as ivf" in small_node.log(), "the IVF index", **SLOW)
     assert "IVF" not in node.log()
