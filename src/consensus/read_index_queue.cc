@@ -18,6 +18,16 @@ void ReadIndexQueue::Add(WaiterPtr<LogIndex> waiter, TimePoint now) {
   queued_.push_back({std::move(waiter), now});
 }
 
+bool ReadIndexQueue::HasUnconfirmedSince(TimePoint time) const {
+  const auto has_old = [time](const std::vector<QueuedRead>& reads) {
+    return std::any_of(reads.begin(), reads.end(),
+                       [time](const QueuedRead& read) { return read.since <= time; });
+  };
+  return has_old(queued_) ||
+         std::any_of(in_flight_.begin(), in_flight_.end(),
+                     [&](const auto& batch) { return has_old(batch.second.reads); });
+}
+
 Status ReadIndexQueue::RequestReadIndex(TimePoint now) {
   if (queued_.empty()) return OkStatus();
   // Batch all waiting reads into one request, because each request costs at least a round trip

@@ -33,6 +33,8 @@ class ReadIndexQueue {
 
   // Returns true if any read has no read index yet.
   bool HasUnconfirmed() const { return !queued_.empty() || !in_flight_.empty(); }
+  // Likewise, for the reads that were added by `time`.
+  bool HasUnconfirmedSince(TimePoint time) const;
   // Highest read index received. It is committed, but may not be in the local log yet.
   LogIndex last_read_index() const { return last_read_index_; }
 

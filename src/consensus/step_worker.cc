@@ -228,10 +228,10 @@ void StepWorker::ProcessDirtyGroups(RoundContext* round) {
     if (const auto change = group.TakeLeaderChange()) election_logger_.Add(*change, round->now);
     if (group.HasPendingReady()) dirty_groups_.insert(id);
     if (!group.HasUnconfirmedReads()) read_batch_.erase(id);
-    if (group.hibernated() || group.failed()) {
-      awake_groups_.erase(id);
-    } else {
+    if (group.NeedsTicks()) {
       awake_groups_.insert(id);
+    } else {
+      awake_groups_.erase(id);
     }
   }
 }

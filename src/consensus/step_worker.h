@@ -111,7 +111,7 @@ class StepWorker {
 
   // Accessed only by the worker's thread.
   std::map<GroupId, std::unique_ptr<Group>> groups_;
-  std::set<GroupId> awake_groups_;  // Groups that are neither hibernated nor failed.
+  std::set<GroupId> awake_groups_;  // Groups that need ticks.
   ElectionLogger election_logger_;
   std::set<GroupId> dirty_groups_;   // Groups that need a Process call.
   std::vector<Read> waiting_reads_;  // Reads for the next batch.

@@ -490,7 +490,7 @@ TEST_F(ClusterTest, IdleGroupsHibernateUntilNeeded) {
   const uint64_t before = cluster.network().message_count();
   cluster.Run(seconds(20));
   EXPECT_EQ(cluster.network().message_count(), before);
-  // A follower read, a write and a leader failure each wake a group.
+  // A write and a leader failure each wake a group.
   const int leader = cluster.LeaderOf(SimCluster::Group(0));
   EXPECT_TRUE(cluster.Read(leader % 3 + 1, SimCluster::Group(0)).has_value());
   EXPECT_TRUE(cluster.Write(SimCluster::Group(1), "b").has_value());
@@ -499,6 +499,20 @@ TEST_F(ClusterTest, IdleGroupsHibernateUntilNeeded) {
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.AllHaveLeaders(); }, seconds(2)));
   for (int i = 0; i < 4; ++i) {
     EXPECT_TRUE(cluster.Write(SimCluster::Group(i), "c").has_value());
+  }
+}
+
+TEST_F(ClusterTest, ReadsDoNotWakeAGroup) {
+  SimCluster cluster(Nodes(3));
+  ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
+  cluster.Run(seconds(5));
+  for (int node = 1; node <= 3; ++node) {
+    const uint64_t before = cluster.network().message_count();
+    EXPECT_TRUE(cluster.Read(node, kGroup).has_value());
+    cluster.Run(seconds(2));
+    // One round trip to the leader, or from it to each follower.
+    EXPECT_EQ(cluster.network().message_count() - before,
+              node == cluster.LeaderOf(kGroup) ? 4u : 2u);
   }
 }
 
