@@ -5,6 +5,9 @@
 //! request carries its current term, the request proves the same as a heartbeat response from that
 //! follower. In a group of three, the follower and the leader are a quorum, so the leader can
 //! respond without sending heartbeats.
+//!
+//! Other requests need a round of heartbeats. Only one round is in flight, and the requests that
+//! arrive meanwhile share the next.
 
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{Raft, StateRole, Storage};
@@ -44,13 +47,40 @@ pub fn confirm(raft: &Raft<impl Storage>, request: &Message) -> Option<Message> 
     Some(response)
 }
 
-/// Call after the leader has stepped a read index request, which has added heartbeats to the
-/// `queued_count` messages that it had queued. Drops those to learners, whose responses do not
-/// count, and the earlier heartbeats that the new ones supersede.
-pub fn trim_heartbeats(raft: &mut Raft<impl Storage>, queued_count: usize) {
+/// The leader's state before it steps a message.
+pub struct Before {
+    message_count: usize,
+    read_count: usize,
+}
+
+impl Before {
+    pub fn of(raft: &Raft<impl Storage>) -> Self {
+        Self {
+            message_count: raft.msgs.len(),
+            read_count: raft.pending_read_count(),
+        }
+    }
+}
+
+/// Call after stepping a message. raft-rs sends heartbeats to all replicas for each read index
+/// request. This holds them back while a round is in flight, and starts the next when that ends. If
+/// a round is lost, the periodic heartbeats take its place.
+pub fn share_heartbeats(raft: &mut Raft<impl Storage>, before: Before) {
+    let read_count = raft.pending_read_count();
+    if read_count == before.read_count || read_count == 0 {
+        return;
+    }
     let is_heartbeat = |m: &Message| m.get_msg_type() == MessageType::MsgHeartbeat;
-    let mut added = raft.msgs.split_off(queued_count);
-    added.retain(|m| !is_heartbeat(m) || raft.prs().conf().voters().contains(m.to));
+    let has_round_ended = read_count < before.read_count;
+    if has_round_ended {
+        raft.bcast_heartbeat();
+    }
+    let mut added = raft.msgs.split_off(before.message_count);
+    let is_in_flight =
+        before.read_count > 0 && !has_round_ended && !raft.msgs.iter().any(is_heartbeat);
+    // The responses of learners do not count.
+    let voters = raft.prs().conf().voters();
+    added.retain(|m| !is_heartbeat(m) || (!is_in_flight && voters.contains(m.to)));
     let is_superseded = |old: &Message| added.iter().any(|m| is_heartbeat(m) && m.to == old.to);
     raft.msgs.retain(|m| !is_heartbeat(m) || !is_superseded(m));
     raft.msgs.append(&mut added);
@@ -141,6 +171,51 @@ mod tests {
         let mut node = established_leader();
         change_members(&mut node, &[1, 2, 3], &[4]);
         assert_eq!(send_request(&mut node, 4, 2), [MsgHeartbeat; 2]);
+    }
+
+    #[test]
+    fn requests_that_arrive_during_a_round_share_the_next() {
+        let mut node = established_leader();
+        change_members(&mut node, &[1, 2, 3], &[4, 5, 6]);
+        let mut exchange = |m: Message| {
+            assert_eq!(step(&mut node, m), Outcome::Ok);
+            sent(&mut node)
+        };
+        let request = |from: u64| {
+            let mut request = message(MsgReadIndex, 0);
+            request.from = from;
+            request.mut_entries().push(entry(0, 0));
+            request.mut_entries()[0].data = vec![from as u8].into();
+            request
+        };
+        let response = |heartbeat: &Message| {
+            let mut response = message(MsgHeartbeatResponse, 2);
+            response.from = heartbeat.to;
+            response.context = heartbeat.context.clone();
+            response
+        };
+        let of_type = |messages: &[Message], kind| -> Vec<Message> {
+            let is_wanted = |m: &&Message| m.get_msg_type() == kind;
+            messages.iter().filter(is_wanted).cloned().collect()
+        };
+        let confirmed = |messages: &[Message]| -> Vec<u64> {
+            let responses = of_type(messages, MsgReadIndexResp);
+            responses.iter().map(|m| m.to).collect()
+        };
+
+        let first = exchange(request(4));
+        assert_eq!(first.len(), 2);
+        assert_eq!(exchange(request(5)), []);
+        assert_eq!(exchange(request(6)), []);
+        // A round confirms only the requests that arrived before it began.
+        let messages = exchange(response(&first[0]));
+        assert_eq!(confirmed(&messages), [4]);
+        assert!(confirmed(&exchange(response(&first[1]))).is_empty());
+        let second = of_type(&messages, MsgHeartbeat);
+        assert_eq!(second.len(), 2);
+        let messages = exchange(response(&second[1]));
+        assert_eq!(confirmed(&messages), [5, 6]);
+        assert_eq!(of_type(&messages, MsgHeartbeat), []);
     }
 
     #[test]
