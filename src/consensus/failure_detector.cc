@@ -12,13 +12,19 @@ namespace {
 // A gap of this many ticks between two messages from a peer indicates congestion. An idle peer
 // causes no such gap, because it is pinged after two ticks without a message, and it responds.
 constexpr int kLateTicks = 4;
+// A distant peer may be silent for this many more ticks.
+constexpr int kDistantTicks = 18;
 
 }  // namespace
 
-void FailureDetector::Watch(const std::set<NodeId>& peers) {
+void FailureDetector::Watch(const std::set<NodeId>& peers, const std::set<NodeId>& distant) {
   MutexLock lock(mutex_);
   std::erase_if(peers_, [&](const auto& peer) { return !peers.contains(peer.first); });
-  for (const NodeId peer : peers) peers_.try_emplace(peer);
+  for (const NodeId id : peers) {
+    Peer& peer = peers_[id];
+    peer.is_distant = distant.contains(id);
+    if (!peer.is_distant) peer.missed_ticks = std::max(peer.missed_ticks, 0);
+  }
 }
 
 bool FailureDetector::OnMessageReceived(NodeId peer) {
@@ -27,7 +33,7 @@ bool FailureDetector::OnMessageReceived(NodeId peer) {
   if (it == peers_.end()) return false;
   Peer& state = it->second;
   if (state.missed_ticks >= kLateTicks && !state.is_unreachable) state.saw_congestion = true;
-  state.missed_ticks = 0;
+  state.missed_ticks = state.is_distant ? -kDistantTicks : 0;
   return std::exchange(state.is_unreachable, false);
 }
 
@@ -193,11 +199,13 @@ bool FailureDetector::IsFreeingMemory(NodeId peer) const {
   return it != peers_.end() && it->second.freeing_ticks > 0;
 }
 
-std::vector<NodeId> FailureDetector::Watched() const {
-  std::vector<NodeId> watched;
+std::vector<NodeId> FailureDetector::FellowVoters() const {
+  std::vector<NodeId> voters;
   MutexLock lock(mutex_);
-  for (const auto& [id, peer] : peers_) watched.push_back(id);
-  return watched;
+  for (const auto& [id, peer] : peers_) {
+    if (!peer.is_distant) voters.push_back(id);
+  }
+  return voters;
 }
 
 }  // namespace vectron::consensus

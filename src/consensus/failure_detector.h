@@ -19,6 +19,9 @@ namespace vectron::consensus {
 // sent nothing recently. After too many ticks without a message, a peer is unreachable until its
 // next message arrives. The detector also tracks the memory and disk pressure that peers report.
 //
+// Only peers that vote in a group together with this host take part in its failovers. The others
+// are *distant*: they are pinged ten times less often, so that read replicas cost little.
+//
 // The link to a peer counts as congested for a few seconds after it carries part of a large message
 // or delivers a message late. Queueing and TCP retransmissions can stall such a link for longer
 // than an election timeout. While the link is congested, all timeouts for that peer are therefore
@@ -49,8 +52,8 @@ class FailureDetector {
 
   explicit FailureDetector(const Options& options) : options_(options) {}
 
-  // Sets the peers to monitor and discards the state of all others.
-  void Watch(const std::set<NodeId>& peers);
+  // Sets the peers to monitor, of which some are `distant`, and discards the state of all others.
+  void Watch(const std::set<NodeId>& peers, const std::set<NodeId>& distant = {});
   bool Watches(NodeId peer) const {
     MutexLock lock(mutex_);
     return peers_.contains(peer);
@@ -77,7 +80,7 @@ class FailureDetector {
   // Returns the unreachable peers and the time at which each was detected.
   std::map<NodeId, TimePoint> UnreachableSince() const;
 
-  // A host under memory pressure repeatedly sends this message to its watched peers. The pressure
+  // A host under memory pressure repeatedly sends this message to its fellow voters. The pressure
   // expires when the messages stop, so a lost message or a dead peer cannot block writes forever.
   static std::string PressureMessage(MemoryPressure pressure) {
     return {'m', static_cast<char>(pressure)};
@@ -111,11 +114,13 @@ class FailureDetector {
                          NodeId unusable) const;
   // If this returns false, CheckDiskQuorum succeeds.
   bool HasAnyDiskFault() const;
-  std::vector<NodeId> Watched() const;
+  // Returns the peers that are not distant. Only they need the reports on memory and disk.
+  std::vector<NodeId> FellowVoters() const;
 
  private:
   struct Peer {
-    int missed_ticks = 0;
+    bool is_distant = false;
+    int missed_ticks = 0;  // Negative until the next message of a distant peer is expected.
     bool is_unreachable = false;
     TimePoint unreachable_since;
     MemoryPressure pressure = MemoryPressure::kNormal;

@@ -49,6 +49,25 @@ TEST_F(FailureDetectorTest, UnresponsivePeerIsPingedThenMarkedUnreachable) {
   EXPECT_FALSE(detector_.IsUnreachable(kPeer));
 }
 
+TEST_F(FailureDetectorTest, DistantPeerIsPingedRarelyUntilItBecomesAVoter) {
+  const auto count_pings = [this] {
+    int count = 0;
+    for (int i = 0; i < 100; ++i) {
+      const FailureDetector::Changes changes = NextTick();
+      EXPECT_THAT(changes.unreachable, IsEmpty());
+      EXPECT_THAT(changes.congested, IsEmpty());
+      for (const NodeId peer : changes.to_ping) count += detector_.OnMessageReceived(peer) ? 0 : 1;
+    }
+    return count;
+  };
+  detector_.Watch({kPeer}, /*distant=*/{kPeer});
+  EXPECT_EQ(count_pings(), 5);
+  for (int i = 0; i < 30; ++i) NextTick();
+  EXPECT_TRUE(detector_.OnMessageReceived(kPeer)) << "a silent peer is still noticed";
+  detector_.Watch({kPeer});
+  EXPECT_EQ(count_pings(), 50);
+}
+
 TEST_F(FailureDetectorTest, ResponsivePeerStaysReachable) {
   for (int i = 0; i < 20; ++i) {
     EXPECT_THAT(NextTick().unreachable, IsEmpty());
