@@ -112,8 +112,10 @@ StatusOr<std::shared_ptr<net::ClientChannel>> PeerChannels::ChannelToNode(const 
 
 void PeerChannels::CallBytes(net::ClientChannel* channel, const PeerCallOptions& options,
                              std::string request, Callback<std::string> done) {
-  net::ClientCall::Options call{
-      .method = options.method, .deadline = options.deadline, .cancelled = options.cancelled};
+  net::ClientCall::Options call{.method = options.method,
+                                .deadline = options.deadline,
+                                .cancelled = options.cancelled,
+                                .is_long_poll = options.is_long_poll};
   if (has_cluster_.load(std::memory_order_acquire)) call.cluster_id = cluster_id_;
   if (options.deadline != kNoDeadline) {
     const Duration left = options.deadline - Now();

@@ -32,6 +32,7 @@ struct PeerCallOptions {
   // True if the call modifies state. Such a call fails with OUTCOME_UNKNOWN if a transport error
   // leaves it unclear whether the server processed it.
   bool is_mutation = false;
+  bool is_long_poll = false;  // See net::ClientCall::Options.
 };
 
 // The client for this node's calls to other nodes. Owns the client event loops and one channel per

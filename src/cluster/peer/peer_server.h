@@ -24,7 +24,7 @@ struct PeerServerOptions {
   // A peer that sends nothing for the interval is pinged, and disconnected if it does not respond
   // within the timeout. The only purpose is to free the server's resources. Failure detection does
   // not depend on it, because clients have their own, much shorter timeouts.
-  std::chrono::milliseconds keepalive_interval{500};
+  std::chrono::milliseconds keepalive_interval{2'000};
   std::chrono::milliseconds keepalive_timeout{5'000};
   std::shared_ptr<net::TlsContext> tls = nullptr;  // Null means plaintext.
   std::shared_ptr<IdentityService> identity = std::make_shared<IdentityService>();

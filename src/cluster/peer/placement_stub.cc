@@ -14,8 +14,10 @@ constexpr std::chrono::seconds kHeartbeatTimeout{2};
 template <typename Request, typename Response>
 void PlacementStub::Call(std::string_view method, Kind kind, Deadline deadline,
                          const Request& request, Callback<Response> done) {
-  const PeerCallOptions options{
-      .method = method, .deadline = deadline, .is_mutation = kind == Kind::kMutation};
+  const PeerCallOptions options{.method = method,
+                                .deadline = deadline,
+                                .is_mutation = kind == Kind::kMutation,
+                                .is_long_poll = kind == Kind::kLongPoll};
   send_(options, Encode(request), PeerChannels::DecodingCallback(options, std::move(done)));
 }
 
@@ -35,7 +37,8 @@ void PlacementStub::GetMap(Deadline deadline, Callback<ClusterMapPtr> done) {
 
 void PlacementStub::WatchMap(uint64_t known_version, Deadline deadline,
                              Callback<ClusterMapPtr> done) {
-  Call("/vectron.peer.Placement/WatchMap", Kind::kRead, deadline, known_version, std::move(done));
+  Call("/vectron.peer.Placement/WatchMap", Kind::kLongPoll, deadline, known_version,
+       std::move(done));
 }
 
 void PlacementStub::ChangeCluster(ClusterChange change, Deadline deadline,

@@ -32,7 +32,7 @@ class PlacementStub final : public PlacementApi {
   void GetStatus(Deadline deadline, Callback<ClusterStatus> done) override;
 
  private:
-  enum class Kind { kRead, kMutation };
+  enum class Kind { kRead, kLongPoll, kMutation };
 
   template <typename Request, typename Response>
   void Call(std::string_view method, Kind kind, Deadline deadline, const Request& request,

@@ -24,7 +24,7 @@ struct PeerLinkOptions {
   // timeout. The Raft groups that a lost peer was leading start elections, so the timeout must be
   // long enough for repeated TCP retransmissions on a congested link. A long timeout does not delay
   // failover, because the failure detector in consensus::Host notices a hung peer sooner.
-  std::chrono::milliseconds keepalive_interval{500};
+  std::chrono::milliseconds keepalive_interval{1'000};
   std::chrono::milliseconds keepalive_timeout{1'500};
   std::chrono::milliseconds connect_timeout{1'000};
   // The initial and maximum backoff for reconnecting after the stream breaks.

@@ -11,7 +11,7 @@
 namespace vectron::cluster {
 namespace {
 
-constexpr std::chrono::milliseconds kDirectoryPollPeriod{100};
+constexpr std::chrono::milliseconds kDirectoryPollPeriod{250};
 constexpr std::chrono::seconds kSnapshotCleanupPeriod{10};
 
 prometheus::Counter& CounterOf(MetricsRegistry* registry, const char* name, const char* help) {

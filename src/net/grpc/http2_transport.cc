@@ -27,15 +27,17 @@ void Http2Transport::AddToLoop() {
   loop_->Add(shared_from_this());
   timer_.emplace(loop_, [this](TimePoint due) {
     const auto self = shared_from_this();
-    ScheduleTick(tick_period_);
+    SetTimer(IsQuiet() ? kTickPeriodMax : tick_period_);
     OnTick(due);
   });
   ScheduleTick(tick_period_);
 }
 
 void Http2Transport::ScheduleTick(Duration period) {
-  if (!is_open()) return;
-  period = std::min(period, tick_period_);
+  if (is_open()) SetTimer(std::min(period, tick_period_));
+}
+
+void Http2Transport::SetTimer(Duration period) {
   // Round the due time to a multiple of the period, so that the event loop wakes up once for all of
   // its connections.
   const TimePoint latest = loop_->Now() + period + period / 2;

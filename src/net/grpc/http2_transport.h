@@ -52,6 +52,8 @@ class Http2Transport : public Connection {
   // Called periodically to check timeouts. All data that arrived before `now` has already been
   // read. See Timer.
   virtual void OnTick(TimePoint now) = 0;
+  // While this is true, no timeout is urgent, and OnTick is called only a few times a second.
+  virtual bool IsQuiet() const { return false; }
   virtual void OnMoved() {}
   // Called exactly once. No other callback follows.
   virtual void OnClosed(std::string_view cause) = 0;
@@ -64,6 +66,7 @@ class Http2Transport : public Connection {
 
  private:
   void AddToLoop();
+  void SetTimer(Duration period);
   void Read();
   void Flush();
   void Write();

@@ -38,6 +38,9 @@ class ClientCall {
     // Maximum size of a response message.
     size_t message_bytes_max = 256 << 20;
     std::string_view cluster_id = {};  // This node's cluster id, if any. Must outlive the call.
+    // The server holds the call until something happens, which may take long. So its deadline and
+    // the server's health are checked less often.
+    bool is_long_poll = false;
   };
 
   explicit ClientCall(const Options& options)
@@ -75,10 +78,10 @@ class ClientCall {
   friend class ClientConnection;
   friend class ClientSession;
 
-  // Returns true if the call can time out or be cancelled. The event loop must then check it
-  // periodically with CheckExpired.
+  // Returns true if the event loop must check the call often with CheckExpired.
   bool NeedsPolling() const {
-    return options_.deadline != kNoDeadline || options_.cancelled != nullptr;
+    return !options_.is_long_poll &&
+           (options_.deadline != kNoDeadline || options_.cancelled != nullptr);
   }
   // Returns the error if the call was cancelled or is past its deadline.
   std::optional<GrpcStatus> CheckExpired(TimePoint now) const;

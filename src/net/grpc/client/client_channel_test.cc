@@ -282,6 +282,23 @@ TEST_F(ClientChannelTest, DetectsUnresponsiveServer) {
   }
 }
 
+TEST_F(ClientChannelTest, LongPollEndsAtItsDeadlineOrWhenTheServerHangs) {
+  TcpProxy proxy(PortOf(address_));
+  ClientChannelOptions options = OptionsWithLongTimeouts();
+  const CallResult late =
+      Call(MakeChannel(address_), "hold",
+           {.deadline = SystemRuntime().Now() + milliseconds(500), .is_long_poll = true});
+  EXPECT_EQ(late.outcome.status.code, absl::StatusCode::kDeadlineExceeded);
+
+  options.connection.keepalive_interval = milliseconds(50);
+  options.connection.keepalive_timeout = milliseconds(500);
+  const auto channel = MakeChannel(proxy.address(), options);
+  EXPECT_TRUE(Call(channel, "connects").outcome.status.ok());
+  proxy.Stall();
+  EXPECT_THAT(Call(channel, "hold", {.is_long_poll = true}).outcome.status.message,
+              HasSubstr("keepalive timed out"));
+}
+
 TEST_F(ClientChannelTest, OccasionalCallsDoNotWaitForAServerThatStillHangs) {
   TcpProxy proxy(PortOf(address_));
   ClientChannelOptions options = OptionsWithLongTimeouts();

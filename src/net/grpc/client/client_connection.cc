@@ -19,6 +19,8 @@ constexpr std::chrono::milliseconds kStallThreshold{200};
 // The keepalive timeout is extended by this many round-trip times, so that TCP can retransmit a
 // lost ping.
 constexpr int kPingRoundTrips = 4;
+// A quiet connection is pinged this many times less often.
+constexpr int kQuietPingFactor = 8;
 // Limit on unsent data in the kernel's send buffer. Raft heartbeats and pings must wait behind any
 // bulk data in that buffer. By default the buffer holds megabytes, which can take longer than a
 // Raft election timeout to drain on a slow link.
@@ -122,6 +124,10 @@ void ClientConnection::OnTick(TimePoint now) {
   DeliverEvents();
 }
 
+bool ClientConnection::IsQuiet() const {
+  return is_ready_ && !options_.keepalive_without_calls && session_.HasOnlyLongPolls();
+}
+
 bool ClientConnection::CheckKeepalive(TimePoint now) {
   if (TakeReceivedFlag()) {
     last_received_at_ = now;
@@ -131,7 +137,7 @@ bool ClientConnection::CheckKeepalive(TimePoint now) {
   if (actual_now - now > kStallThreshold) pinged_at_ = actual_now;
   if (!session_.has_calls() && !options_.keepalive_without_calls) return true;
   if (ping_outstanding_) return !IsPingOverdue(now);
-  if (now - pinged_at_ >= options_.keepalive_interval) {
+  if (now - pinged_at_ >= options_.keepalive_interval * (IsQuiet() ? kQuietPingFactor : 1)) {
     // Ping even while data is arriving, so that the server knows that this client is alive. The
     // server's own keepalive ping may be stuck behind a large response, and so go unanswered.
     session_.Ping();

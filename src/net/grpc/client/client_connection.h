@@ -75,6 +75,7 @@ class ClientConnection final : public Http2Transport {
   void TakeOutput(size_t bytes_max, std::string* out) override { session_.Send(bytes_max, out); }
   void OnFlushed(bool is_idle) override;
   void OnTick(TimePoint now) override;
+  bool IsQuiet() const override;
   void OnClosed(std::string_view cause) override;
 
   void OnConnected(const std::string& server_name);

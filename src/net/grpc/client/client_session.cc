@@ -294,6 +294,11 @@ bool ClientSession::AbortExpiredCalls(TimePoint now) {
   return needs_polling;
 }
 
+bool ClientSession::HasOnlyLongPolls() const {
+  return std::all_of(calls_.begin(), calls_.end(),
+                     [](const auto& call) { return call.second->options_.is_long_poll; });
+}
+
 void ClientSession::Close(const GrpcStatus& cause) {
   while (!calls_.empty()) {
     const auto& [id, call] = *calls_.begin();

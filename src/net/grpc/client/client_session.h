@@ -69,6 +69,8 @@ class ClientSession {
   // Returns true if the session has nothing left to receive or send.
   bool IsFinished() const;
   bool has_calls() const { return !calls_.empty(); }
+  // Also returns true if there are no calls.
+  bool HasOnlyLongPolls() const;
 
  private:
   struct Callbacks;
