@@ -91,9 +91,7 @@ void AddAdvice(const ClusterView& view, cluster::ClusterStatus* status) {
       }
     }
   }
-  const auto worker_count = static_cast<size_t>(std::count_if(
-      view.nodes().begin(), view.nodes().end(),
-      [](const auto& node) { return node.AcceptsReplicas(/*for_placement=*/false); }));
+  const size_t worker_count = view.CountWorkers();
   for (const auto& [name, usage] : usages) {
     const cluster::CollectionInfo& info = view.catalog().collections.at(name);
     const uint64_t searches_per_second = usage.searches_per_second / info.shards.size();

@@ -261,4 +261,10 @@ const ClusterView::Group* ClusterView::Find(GroupId group) const {
   return found == groups_.end() ? nullptr : &*found;
 }
 
+size_t ClusterView::CountWorkers() const {
+  return static_cast<size_t>(std::count_if(nodes_.begin(), nodes_.end(), [](const Node& node) {
+    return node.AcceptsReplicas(/*for_placement=*/false);
+  }));
+}
+
 }  // namespace vectron::placement

@@ -145,6 +145,8 @@ class ClusterView {
   const Catalog& catalog() const { return *catalog_; }
   const std::vector<Node>& nodes() const { return nodes_; }     // sorted by id
   const std::vector<Group>& groups() const { return groups_; }  // the placement group is first
+  // The number of workers that accept replicas.
+  size_t CountWorkers() const;
   // The catalog keeps a tombstone for each removed replica. Returns the tombstones for which the
   // replica's node has reported that it deleted the data.
   const std::vector<cluster::Tombstone>& destroyed() const { return destroyed_; }

@@ -349,10 +349,7 @@ class CollectionPlanner {
     }
     // On a single worker, a split only prepares for more of them. During a load, it would index
     // everything twice, for graphs that IVF indexes may soon replace.
-    const auto worker_count =
-        std::count_if(view_.nodes().begin(), view_.nodes().end(),
-                      [](const auto& node) { return node.IsEligible(/*for_placement=*/false); });
-    if (worker_count == 1 && report->stats.unindexed_vector_count > kUnindexedCountMax)
+    if (view_.CountWorkers() == 1 && report->stats.unindexed_vector_count > kUnindexedCountMax)
       return std::nullopt;
     if (collection_.config.is_multitenant) {
       Wish wish{{&largest, 1}, SplitBetweenTenants(largest, fullness(largest), count)};

@@ -589,9 +589,7 @@ StatusOr<std::vector<std::vector<NodeId>>> PlanCollectionPlacement(
   ClusterView::Group shard;
   const cluster::CollectionInfo collection{.config = config};
   shard.collection = &collection;
-  const auto worker_count = static_cast<size_t>(std::count_if(
-      view.nodes().begin(), view.nodes().end(),
-      [](const auto& node) { return node.AcceptsReplicas(/*for_placement=*/false); }));
+  const size_t worker_count = view.CountWorkers();
   if (worker_count == 0) return NoWorkersError(view);
   const size_t shard_count = std::max(config.shard_count, 1u);
   const size_t size =
