@@ -349,12 +349,18 @@ def _measure_recalls(engine, earlier, held_out):
         for first in range(0, len(earlier), _LESSONS_PER_BATCH):
             _run_searches(engine, earlier[first : first + _LESSONS_PER_BATCH], recall=_RECALLS[0])
             engine.wait_idle(window_s=3)
-        # The engine soon learns from a search, so each is sent with all targets at once.
-        runs = [[_run_searches(engine, [each], recall=r) for r in _RECALLS] for each in held_out]
-        for recall, samples in zip(_RECALLS, zip(*runs)):
+        # The engine soon learns from a search, so each is sent with all targets at once. Only the
+        # first of those is timed, because it warms the caches for the others.
+        samples, first_ms = collections.defaultdict(list), collections.defaultdict(list)
+        for number, search in enumerate(held_out):
+            first = number % len(_RECALLS)
+            for recall in _RECALLS[first:] + _RECALLS[:first]:
+                samples[recall].append(_run_searches(engine, [search], recall=recall))
+            first_ms[_RECALLS[first]].append(samples[_RECALLS[first]][-1]["p50_ms"])
+        for recall in first_ms:
             with_target[recall] = {
-                "target_recall": statistics.mean(sample["recall"] for sample in samples),
-                "target_p50_ms": statistics.median(sample["p50_ms"] for sample in samples),
+                "target_recall": statistics.mean(sample["recall"] for sample in samples[recall]),
+                "target_p50_ms": statistics.median(first_ms[recall]),
             }
         engine.wait_idle(window_s=3)
 

@@ -24,7 +24,7 @@ constexpr std::chrono::seconds kExactSearchTimeMax{10};
 constexpr double kDefaultIvfRecall = 0.95;
 // A search with this many times the ef, and at least the minimum, finds nearly all neighbors.
 constexpr uint32_t kReferenceEfFactor = 8;
-constexpr uint32_t kReferenceEfMin = 768;
+constexpr uint32_t kReferenceEfMin = 1'536;
 constexpr uint64_t kScannedCountMax = 128;
 // Learning takes this long in one go, and this share of the time.
 constexpr std::chrono::milliseconds kLearningTime{250};
