@@ -343,6 +343,8 @@ struct HeartbeatResponse {
   std::optional<TimeBounds> time = {};  // Absent until enough nodes have sent their time.
   std::optional<TimeRecord> time_record = {};
   std::vector<DivergedReplica> diverged = {};
+  // The node's shards that are being searched, on any replica.
+  std::vector<ShardId> searched_shards = {};
 };
 
 // The version of a data directory. The node advances it at every start and periodically, and

@@ -88,6 +88,25 @@ bool AreMostWorkersConfirmedAlive(const ClusterView& view) {
   return 2 * confirmed_count > alive || alive == 0;
 }
 
+// Returns the shards that are being searched, for each node that has one of their voters.
+std::map<NodeId, std::vector<ShardId>> FindSearchedShards(const ClusterView& view) {
+  const auto has_searches = [](const std::vector<ClusterView::Replica>& replicas) {
+    return std::any_of(replicas.begin(), replicas.end(), [](const ClusterView::Replica& replica) {
+      return replica.live && replica.report != nullptr &&
+             replica.report->stats.searches_per_second > 0;
+    });
+  };
+  std::map<NodeId, std::vector<ShardId>> searched;
+  for (const ClusterView::Group& group : view.groups()) {
+    if (group.is_placement() ||
+        !(has_searches(group.replicas) || has_searches(group.read_replicas)))
+      continue;
+    for (const ClusterView::Replica& replica : group.replicas)
+      searched[replica.info.node].push_back(group.shard->id);
+  }
+  return searched;
+}
+
 void LogMembershipChanges(const ClusterView& view, const UpdateReplicas& update) {
   for (const ReplicaChange& change : update.changes) {
     if (change.add.empty() && change.remove.empty()) continue;
@@ -372,6 +391,7 @@ void Driver::RunScheduler() {
   for (const auto& [node, transfer] : plan.transfers) transfers_[node].push_back(transfer);
   lags_.Update(view, Now());
   divergence_ = plan.divergence;
+  searched_shards_ = FindSearchedShards(view);
   metrics_.UpdateShards(view, plan, lags_.MaxLag(Now()), divergence_);
   metrics_.UpdateExpiry(*catalog, timekeeper_.IsPaused(Now()));
   if (plan.placement_leader.has_value()) {
@@ -734,6 +754,8 @@ StatusOr<cluster::HeartbeatResponse> Driver::RecordHeartbeat(
   if (transfers != transfers_.end()) response.transfers = transfers->second;
   const auto outvoted = divergence_.outvoted.find(request.node);
   if (outvoted != divergence_.outvoted.end()) response.diverged = outvoted->second;
+  const auto searched = searched_shards_.find(request.node);
+  if (searched != searched_shards_.end()) response.searched_shards = searched->second;
   CompletePending();
   return response;
 }

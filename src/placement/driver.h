@@ -187,7 +187,9 @@ class Driver final : public Placement {
   PinTable pins_;
   // Leadership transfers to send in the next heartbeat responses.
   std::map<NodeId, std::vector<cluster::LeaderTransfer>> transfers_;
-  Divergence divergence_;  // As of the last scheduler run.
+  // These two are as of the last scheduler run.
+  Divergence divergence_;
+  std::map<NodeId, std::vector<ShardId>> searched_shards_;
   TimePoint next_scheduler_run_;
   TimePoint last_leader_check_;  // when CheckLeader last ran
   TimePoint leader_last_seen_;

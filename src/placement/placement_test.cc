@@ -80,6 +80,20 @@ TEST_F(PlacementTest, CreateRespondsOnceEveryShardHasALeader) {
   EXPECT_EQ(info->config.shard_count, 2u);
 }
 
+TEST_F(PlacementTest, HeartbeatResponsesNameTheShardsThatAreSearched) {
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
+  cluster::HeartbeatRequest request{NodeId(1), 0, {}};
+  for (const cluster::ShardInfo& shard : CreateAndWait(Config("a", 2)).shards)
+    request.replicas.push_back(LeaderReport(shard.id, shard.replicas[0].replica));
+  const auto names = [&](const std::vector<ShardId>& expected) {
+    return Eventually([&] { return Heartbeat(request)->searched_shards == expected; });
+  };
+  request.replicas[1].stats.searches_per_second = 3;
+  EXPECT_TRUE(names({request.replicas[1].shard}));
+  request.replicas[1].stats.searches_per_second = 0;
+  EXPECT_TRUE(names({}));
+}
+
 TEST_F(PlacementTest, CreateTimeoutReportsThatCollectionExists) {
   ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   const auto info = Create(Config("a"), milliseconds(100));

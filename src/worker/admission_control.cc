@@ -15,6 +15,8 @@ namespace {
 // A shard's backlog is its number of unindexed vectors divided by the maximum allowed (see
 // IndexingBacklog::scan_fraction). Inserts are delayed once the backlog reaches this value.
 constexpr double kThrottleBacklogMin = 0.5;
+// Above this backlog, inserts wait for indexing even if nobody searches the shard.
+constexpr double kWaitingBacklogMin = 0.4;
 
 // Limits on how long an insert waits for indexing. Clients commonly time out after five seconds.
 constexpr std::chrono::milliseconds kIndexingWaitPerPoint{10};
@@ -78,8 +80,23 @@ StatusOr<Duration> AdmissionControl::ComputeWriteDelay(double backlog, Deadline 
   return delay;
 }
 
+void AdmissionControl::SetSearchedShards(std::span<const ShardId> shards) {
+  MutexLock lock(mutex_);
+  searched_shards_ = {shards.begin(), shards.end()};
+}
+
 bool AdmissionControl::IsIndexingBehind(uint64_t unindexed_count, double backlog) const {
-  return unindexed_count > options_.unindexed_count_target || backlog > kThrottleBacklogMin;
+  return unindexed_count > options_.unindexed_count_target || backlog > kWaitingBacklogMin;
+}
+
+bool AdmissionControl::ShouldWait(ShardId shard, uint64_t unindexed_count, double backlog) const {
+  if (!IsIndexingBehind(unindexed_count, backlog)) return false;
+  if (backlog > kWaitingBacklogMin) return true;
+  // Indexing needs memory too, and a move to IVF indexes needs time.
+  const MemoryLimit* const memory = options_.memory;
+  if (memory != nullptr && memory->UsedBytes() > memory->high_watermark_bytes() / 2) return true;
+  MutexLock lock(mutex_);
+  return searched_shards_.contains(shard);
 }
 
 TimePoint AdmissionControl::ComputeWaitEnd(size_t point_count, Deadline deadline) const {
@@ -89,8 +106,7 @@ TimePoint AdmissionControl::ComputeWaitEnd(size_t point_count, Deadline deadline
   return now + (deadline == kNoDeadline ? wait : std::min<Duration>(wait, (deadline - now) / 2));
 }
 
-Duration AdmissionControl::ComputeWait(uint64_t unindexed_count, TimePoint wait_end) const {
-  if (unindexed_count <= options_.unindexed_count_target) return Duration::zero();
+Duration AdmissionControl::ComputeWait(TimePoint wait_end) const {
   return std::clamp<Duration>(wait_end - clock_->Now(), Duration::zero(), kIndexingPollPeriod);
 }
 

@@ -1,14 +1,19 @@
 #pragma once
 
+#include <absl/container/flat_hash_set.h>
+
 #include <atomic>
 #include <chrono>
 #include <memory>
+#include <span>
 #include <string>
 
 #include "base/callback.h"
 #include "base/clock.h"
 #include "base/disk_space.h"
 #include "base/error.h"
+#include "base/ids.h"
+#include "base/memory_limit.h"
 #include "base/mutex.h"
 #include "base/timer_queue.h"
 
@@ -19,9 +24,10 @@ namespace vectron::worker {
 // nearly full. Also limits a shard's unindexed vectors, which every search must scan by brute
 // force. There are two levels:
 // - Above a target, inserts wait for indexing to catch up, but only for a while. This slows a load
-//   to the speed of indexing and never fails a write.
+//   to the speed of indexing and never fails a write. The target is low only while the shard is
+//   searched, or memory is getting short.
 // - If the backlog grows anyway, inserts are delayed as it nears a limit, and rejected at the
-// limit.
+//   limit.
 //
 // Thread-safe.
 class AdmissionControl {
@@ -35,6 +41,7 @@ class AdmissionControl {
     uint64_t unindexed_count_target = 32'768;
     size_t delayed_count_max = 1024;
     size_t delayed_bytes_max = 256 << 20;
+    const MemoryLimit* memory = nullptr;  // Null means unlimited.
   };
 
   // `timers` and `clock` must outlive this object.
@@ -53,15 +60,19 @@ class AdmissionControl {
   // delay would exceed `deadline`.
   StatusOr<Duration> ComputeWriteDelay(double backlog, Deadline deadline) const;
 
-  // Returns whether inserts into a shard with this backlog would be delayed or made to wait.
+  // Replaces the set of shards that are being searched, on this node or another.
+  void SetSearchedShards(std::span<const ShardId> shards);
+  // Returns whether a shard with this backlog is above the low target. `unindexed_count` is
+  // IndexingBacklog::vector_count.
   bool IsIndexingBehind(uint64_t unindexed_count, double backlog) const;
+  // Returns whether inserts into the shard should wait for indexing.
+  bool ShouldWait(ShardId shard, uint64_t unindexed_count, double backlog) const;
 
   // Returns the time until which an insert of `point_count` points may wait for indexing. Small
   // writes hardly wait, so a load does not stall other clients.
   TimePoint ComputeWaitEnd(size_t point_count, Deadline deadline) const;
-  // Returns how long an insert should wait before it calls this function again, or zero if it may
-  // proceed. `unindexed_count` is IndexingBacklog::vector_count.
-  Duration ComputeWait(uint64_t unindexed_count, TimePoint wait_end) const;
+  // Returns how long an insert should wait before it asks ShouldWait again, or zero at `wait_end`.
+  Duration ComputeWait(TimePoint wait_end) const;
 
   // Runs `write` after `delay`, or drops it at shutdown. Returns OVERLOADED, without running it, if
   // too many writes are already delayed.
@@ -79,6 +90,8 @@ class AdmissionControl {
   DiskSpaceGuard disk_space_;
   std::atomic<size_t> delayed_count_{0};
   std::atomic<size_t> delayed_bytes_{0};
+  mutable Mutex mutex_;
+  absl::flat_hash_set<ShardId> searched_shards_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace vectron::worker

@@ -40,21 +40,37 @@ TEST_F(AdmissionControlTest, GrowingBacklogFirstDelaysAndThenRejectsWrites) {
 
 TEST_F(AdmissionControlTest, InsertsWaitForIndexingInProportionToTheirSize) {
   testing::ManualRuntime clock;
-  const AdmissionControl admission({.dir = ::testing::TempDir(), .unindexed_count_target = 100},
-                                   &timers_, &clock);
-  const auto total_wait = [&](uint64_t unindexed_count, size_t point_count, Deadline deadline) {
+  const AdmissionControl admission({.dir = ::testing::TempDir()}, &timers_, &clock);
+  const auto total_wait = [&](size_t point_count, Deadline deadline) {
     const TimePoint start = clock.Now();
     const TimePoint end = admission.ComputeWaitEnd(point_count, deadline);
-    while (admission.ComputeWait(unindexed_count, end) > Duration::zero()) {
-      clock.Advance(admission.ComputeWait(unindexed_count, end));
-    }
+    while (admission.ComputeWait(end) > Duration::zero()) clock.Advance(admission.ComputeWait(end));
     return clock.Now() - start;
   };
-  EXPECT_EQ(total_wait(100, 1000, kNoDeadline), Duration::zero());
-  EXPECT_EQ(total_wait(101, 0, kNoDeadline), Duration::zero());
-  EXPECT_EQ(total_wait(101, 1, kNoDeadline), milliseconds(10));
-  EXPECT_EQ(total_wait(101, 1000, kNoDeadline), seconds(2));
-  EXPECT_EQ(total_wait(101, 1000, clock.Now() + seconds(1)), milliseconds(500));
+  EXPECT_EQ(total_wait(0, kNoDeadline), Duration::zero());
+  EXPECT_EQ(total_wait(1, kNoDeadline), milliseconds(10));
+  EXPECT_EQ(total_wait(1000, kNoDeadline), seconds(2));
+  EXPECT_EQ(total_wait(1000, clock.Now() + seconds(1)), milliseconds(500));
+}
+
+TEST_F(AdmissionControlTest, InsertsWaitEarlyOnlyForSearchesOrMemory) {
+  uint64_t used_bytes = 0;
+  const MemoryLimit memory(1 << 30, [&] { return used_bytes; });
+  AdmissionControl admission(
+      {.dir = ::testing::TempDir(), .unindexed_count_target = 100, .memory = &memory}, &timers_,
+      &SystemRuntime());
+  const ShardId searched(1);
+  const ShardId unsearched(2);
+  admission.SetSearchedShards({&searched, 1});
+  EXPECT_FALSE(admission.ShouldWait(searched, 100, 0.1));
+  EXPECT_TRUE(admission.ShouldWait(searched, 101, 0.1));
+  EXPECT_FALSE(admission.ShouldWait(unsearched, 101, 0.1));
+  // A load must wait before it would be delayed or rejected.
+  EXPECT_TRUE(admission.ShouldWait(unsearched, 101, 0.45));
+  admission.SetSearchedShards({});
+  EXPECT_FALSE(admission.ShouldWait(searched, 101, 0.1));
+  used_bytes = 1 << 29;
+  EXPECT_TRUE(admission.ShouldWait(unsearched, 101, 0.1));
 }
 
 TEST_F(AdmissionControlTest, DelayedWritesAreBoundedInCountAndBytes) {

@@ -326,6 +326,7 @@ void ClusterLink::OnHeartbeat(const StatusOr<cluster::HeartbeatResponse>& respon
     if (self->stopped_) return;
     if (response.ok()) {
       self->environment_.time->Update(*response, self->heartbeat_sent_at_);
+      self->environment_.admission->SetSearchedShards(response->searched_shards);
       if (self->has_unreported_changes_) self->ScheduleReplicaCheck();
       const uint64_t local_version = self->environment_.lifecycle->map_version();
       const uint64_t previous_newest_version =

@@ -14,6 +14,7 @@
 #include "base/timer_queue.h"
 #include "cluster/placement_api.h"
 #include "consensus/host.h"
+#include "worker/admission_control.h"
 #include "worker/cluster_time.h"
 #include "worker/hash_reporter.h"
 #include "worker/membership_reconciler.h"
@@ -48,6 +49,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
     Resharder* resharder = nullptr;
     ClusterTime* time = nullptr;
     const HashReporter* hashes = nullptr;
+    AdmissionControl* admission = nullptr;
     // The next six callbacks are documented in WorkerEnvironment (worker/worker.h).
     std::function<void(const cluster::ClusterMapPtr&)> on_cluster_map_change;
     std::function<std::vector<cluster::Tombstone>()> destroyed_placement_replicas;

@@ -102,8 +102,8 @@ Status ValidateSearches(const CollectionConfig& config, const cluster::SearchReq
 // delay other requests, and would keep the thread from noticing that the client has disconnected.
 constexpr uint64_t kSmallSearchCandidatesMax = 1'024;
 constexpr size_t kSmallReadPointsMax = 256;
-// Limit on the CPU work of a small read, in the units of base/budget.h. Large enough to scan a full
-// backlog of unindexed vectors (WorkerOptions::unindexed_scan_max).
+// Limit on the CPU work of a small read, in the units of base/budget.h. Large enough to scan the
+// unindexed vectors of a load (AdmissionControl::Options::unindexed_count_target).
 constexpr uint64_t kSmallReadWorkMax = 8'000'000;
 
 // Returns the search's ef: the query's own value if set, otherwise the vector field's default. The
@@ -350,9 +350,12 @@ void RequestHandler::WaitForIndexing(const std::shared_ptr<WriteCall>& call, Tim
   const HostedShard& hosted = *call->hosted;
   const bool is_feed_behind =
       hosted.is_resharding() && environment_.resharder->ShouldSlowWrites(hosted.info.id);
-  const Duration wait = environment_.admission->ComputeWait(
-      is_feed_behind ? UINT64_MAX : hosted.shard->backlog().vector_count, wait_end);
-  if (wait == Duration::zero() || !IsLeader(*call->hosted)) return Schedule(call);
+  const shard::IndexingBacklog backlog = hosted.shard->backlog();
+  const bool should_wait =
+      is_feed_behind || environment_.admission->ShouldWait(hosted.info.id, backlog.vector_count,
+                                                           backlog.scan_fraction);
+  const Duration wait = environment_.admission->ComputeWait(wait_end);
+  if (!should_wait || wait == Duration::zero() || !IsLeader(hosted)) return Schedule(call);
   const Status queued = environment_.admission->RunLater(
       wait, BytesOf(call->request.op),
       [self = shared_from_this(), call, wait_end] { self->WaitForIndexing(call, wait_end); });

@@ -209,7 +209,8 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
                                 .disk_reserve_bytes = options.disk_reserve_bytes,
                                 .delay_max = options.write_delay_max,
                                 .delayed_count_max = options.delayed_write_count_max,
-                                .delayed_bytes_max = options.delayed_write_bytes_max},
+                                .delayed_bytes_max = options.delayed_write_bytes_max,
+                                .memory = environment.memory},
       &timers_, environment.runtime);
   unloader_.emplace(Unloader::Environment{
       environment.runtime, &table_, environment.memory, environment.cache_budget,
@@ -232,11 +233,24 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
   link_ = std::make_shared<ClusterLink>(
       ClusterLink::Options{IdentityOf(options), options.heartbeat_interval, options.poll_interval},
       ClusterLink::Environment{
-          environment.runtime, environment.host, environment.placement, &timers_, &table_,
-          lifecycle_, reconciler_, &resharder_, &time_, &hashes_, environment.on_cluster_map_change,
-          environment.destroyed_placement_replicas, environment.failed_placement_replica,
-          environment.generation, environment.on_generation_acknowledged,
-          environment.saved_time_revision, [this] { return IsFull(); },
+          environment.runtime,
+          environment.host,
+          environment.placement,
+          &timers_,
+          &table_,
+          lifecycle_,
+          reconciler_,
+          &resharder_,
+          &time_,
+          &hashes_,
+          admission_.get(),
+          environment.on_cluster_map_change,
+          environment.destroyed_placement_replicas,
+          environment.failed_placement_replica,
+          environment.generation,
+          environment.on_generation_acknowledged,
+          environment.saved_time_revision,
+          [this] { return IsFull(); },
           [this] { return Resources(); },
           [this](ShardId shard) { return expirer_->UnreadableTimeCount(shard); }});
   RequestHandler::Environment handler;

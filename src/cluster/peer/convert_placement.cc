@@ -294,6 +294,7 @@ void ToProto(const HeartbeatResponse& response, peer::HeartbeatResponse* out) {
     message->set_replica(diverged.replica.value());
     message->set_index(diverged.index.value());
   }
+  for (const ShardId shard : response.searched_shards) out->add_searched_shards(shard.value());
 }
 
 Status FromProto(const peer::HeartbeatResponse& in, HeartbeatResponse* out) {
@@ -308,6 +309,7 @@ Status FromProto(const peer::HeartbeatResponse& in, HeartbeatResponse* out) {
     out->diverged.push_back(
         {ShardId(diverged.shard()), ReplicaId(diverged.replica()), LogIndex(diverged.index())});
   }
+  for (const uint64_t shard : in.searched_shards()) out->searched_shards.emplace_back(shard);
   return OkStatus();
 }
 
