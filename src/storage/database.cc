@@ -20,6 +20,7 @@
 #include "base/mutex.h"
 #include "storage/database_options.h"
 #include "storage/file_corruption.h"
+#include "storage/file_format.h"
 #include "storage/open_file_allocator.h"
 #include "storage/overlapped_reads.h"
 #include "storage/purge.h"
@@ -220,6 +221,25 @@ Database::Database(DatabaseOptions options, std::shared_ptr<SharedResources> res
       handles_(options_.families.size()),
       may_have_range_deletions_(options_.families.size()) {}
 
+namespace {
+
+// RocksDB accepts a manifest whose last write was cut short, but not one in which only some of that
+// write's sectors reached the disk. Returns whether it has turned the latter into the former.
+StatusOr<bool> DropTornManifestWrite(const std::string& dir) {
+  VECTRON_ASSIGN_OR_RETURN(const auto current, ReadWholeFile(dir + "/CURRENT"));
+  if (!current || !current->starts_with("MANIFEST-") || current->find('/') != std::string::npos)
+    return false;
+  const std::string path = fmt::format("{}/{}", dir, current->substr(0, current->find('\n')));
+  VECTRON_ASSIGN_OR_RETURN(const auto manifest, ReadWholeFile(path));
+  const std::optional<size_t> end = manifest ? FindTornRecord(*manifest) : std::nullopt;
+  if (!end.has_value()) return false;
+  VECTRON_LOG_WARN("{}: dropping an incomplete write at offset {}", path, *end);
+  VECTRON_RETURN_IF_ERROR(WriteFileAtomically(path, std::string_view(*manifest).substr(0, *end)));
+  return true;
+}
+
+}  // namespace
+
 StatusOr<std::unique_ptr<Database>> Database::Open(const DatabaseOptions& options,
                                                    std::shared_ptr<SharedResources> resources) {
   VECTRON_CHECK(resources != nullptr && !options.families.empty());
@@ -247,6 +267,8 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const DatabaseOptions& option
     shared.env_->DeleteFile(identity_path).PermitUncheckedError();
   rocks.max_open_files = shared.open_files_->Reserve();
   rocksdb::Status opened = database->OpenFamilies(rocks);
+  if (opened.IsCorruption() && DropTornManifestWrite(options.dir).value_or(false))
+    opened = database->OpenFamilies(rocks);
   if (const Status error = database->FromRocks(opened);
       options.allows_read_only && ReasonOf(error) == Reason::kDiskFull) {
     database->is_read_only_ = true;

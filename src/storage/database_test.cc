@@ -7,6 +7,7 @@
 #include <fstream>
 #include <thread>
 
+#include "base/atomic_file.h"
 #include "base/mutex.h"
 #include "base/testing/temp_dir.h"
 #include "storage/testing/faulty_disk.h"
@@ -358,6 +359,41 @@ TEST_F(DatabaseTest, CorruptionErrorIncludesDirectory) {
   if (opened.ok()) status = (*opened)->Get(kRecords, "k").status();
   EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
   EXPECT_THAT(std::string(status.message()), HasSubstr(dir_.Join("db")));
+}
+
+TEST_F(DatabaseTest, OpensAfterAPowerLossDuringAWriteOfTheManifest) {
+  constexpr size_t kSectorBytes = 512;
+  const std::string dir = dir_.Join("db");
+  auto db = Open(Durability::kFlush);
+  const std::string current = **ReadWholeFile(dir + "/CURRENT");
+  const std::string path = dir + "/" + current.substr(0, current.size() - 1);
+  size_t synced_bytes = 0;
+  for (const char* value : {"old", "new"}) {
+    synced_bytes = std::filesystem::file_size(path);
+    // The manifest has the first and last key of each table.
+    for (const Family family : {kMeta, kRecords})
+      ASSERT_TRUE(Put(*db, family, std::string(kSectorBytes, 'k'), value).ok());
+    ASSERT_TRUE(db->Flush().ok());
+  }
+  db.reset();
+  const std::string intact = **ReadWholeFile(path);
+  std::filesystem::rename(dir, dir_.Join("intact"));
+  const auto open_with = [&](const std::string& manifest) {
+    std::filesystem::remove_all(dir);
+    std::filesystem::copy(dir_.Join("intact"), dir);
+    EXPECT_TRUE(WriteFileAtomically(path, manifest).ok());
+    return Database::Open(Options(Durability::kFlush), Resources());
+  };
+  for (size_t at = synced_bytes; at < intact.size(); at += kSectorBytes - at % kSectorBytes) {
+    const size_t count = std::min(kSectorBytes - at % kSectorBytes, intact.size() - at);
+    const auto opened = open_with(std::string(intact).replace(at, count, count, '\0'));
+    ASSERT_TRUE(opened.ok()) << opened.status();
+    for (const Family family : {kMeta, kRecords})
+      EXPECT_EQ(Read(**opened, family, std::string(kSectorBytes, 'k')), "old") << at;
+  }
+  std::string flipped = intact;
+  flipped[synced_bytes + kSectorBytes] ^= 1;
+  EXPECT_EQ(ReasonOf(open_with(flipped).status()), Reason::kCorruption);
 }
 
 // RocksDB starts background compactions during Open, so a compaction can delete a table file while

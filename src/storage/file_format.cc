@@ -183,4 +183,31 @@ TableContents ScanTable(std::string_view file) {
   return table;
 }
 
+std::optional<size_t> FindTornRecord(std::string_view manifest) {
+  constexpr size_t kLogBlockBytes = 32 << 10;
+  constexpr size_t kHeaderBytes = 7;  // The checksum, the length and the type.
+  constexpr size_t kSectorBytes = 512;
+  // An atomic flush writes a record for each family before it syncs.
+  constexpr size_t kLaterBytesMax = 4 << 10;
+  for (size_t start = 0; start + kHeaderBytes <= manifest.size();) {
+    if (const size_t left = kLogBlockBytes - start % kLogBlockBytes; left < kHeaderBytes) {
+      start += left;
+      continue;
+    }
+    const size_t length = LoadFixed<uint16_t>(manifest, start + 4);
+    const size_t end = std::min(start + kHeaderBytes + length, manifest.size());
+    if (MaskedCrc(manifest.substr(start + 6, length + 1)) == LoadFixed<uint32_t>(manifest, start)) {
+      start = end;
+      continue;
+    }
+    if (manifest.size() - end > kLaterBytesMax) return std::nullopt;
+    for (size_t at = start; at < end; at += kSectorBytes - at % kSectorBytes) {
+      const std::string_view part = manifest.substr(at, kSectorBytes - at % kSectorBytes);
+      if (part.find_first_not_of('\0') == std::string_view::npos) return start;
+    }
+    return std::nullopt;
+  }
+  return std::nullopt;
+}
+
 }  // namespace vectron::storage

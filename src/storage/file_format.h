@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-// Parsers for RocksDB's table and blob files, for the cases in which RocksDB refuses to read them.
+// Parsers for RocksDB's files, for the cases in which RocksDB refuses to read them.
 // They support what database_options.cc configures, and accept any input.
 
 namespace vectron::storage {
@@ -54,5 +54,9 @@ struct TableContents {
 // Returns the contents of the blocks of a table file that pass their checksums. Finds the blocks by
 // their trailers, so it needs neither the file's footer nor its index.
 TableContents ScanTable(std::string_view file);
+
+// Returns the offset of the first damaged record of a manifest (db/log_format.h), if a power loss
+// explains the damage: the record is among the last, and one of its sectors was never written.
+std::optional<size_t> FindTornRecord(std::string_view manifest);
 
 }  // namespace vectron::storage
