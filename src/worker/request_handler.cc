@@ -6,11 +6,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cmath>
 #include <map>
 #include <optional>
 #include <utility>
 
+#include "base/coverage_mark.h"
 #include "base/responder.h"
 #include "base/retry_window.h"
 #include "model/payload/filter.h"
@@ -290,6 +292,19 @@ struct RequestHandler::ReadCall {
   Responder<Response> responder;
   TimePoint arrived_at;
   Duration read_index_wait = {};
+
+  // A *speculative* read runs while its read index is being confirmed. Its response stands if the
+  // replica had applied that index before. Whichever of the two steps ends last decides.
+  struct Speculation {
+    LogIndex applied;
+    StatusOr<LogIndex> read_index{};
+    StatusOr<Response> response{};
+    bool has_run = false;
+  };
+  std::optional<Speculation> speculation = {};
+  bool has_one_step_ended = false;
+  // Returns true for the second step.
+  bool EndStep() { return std::atomic_ref(has_one_step_ended).exchange(true); }
 };
 
 struct RequestHandler::VerifyCall {
@@ -551,6 +566,17 @@ std::optional<LogIndex> RequestHandler::TryGetReadIndex(const HostedShard& hoste
   return visible_index;
 }
 
+std::optional<LogIndex> RequestHandler::IndexToSpeculateAt(const HostedShard& hosted,
+                                                           const cluster::ReadOptions& read) const {
+  // On a busy node, the extra handoff costs more than the overlap gains.
+  if (read.consistency != Consistency::kLinearizable || read.is_thread_busy || read.must_offload)
+    return std::nullopt;
+  // With a write in flight, the search would probably have to be repeated.
+  const auto group = environment_.host->GetStatus(hosted.group());
+  if (!group.ok() || !group->leader || group->applied != group->last_index) return std::nullopt;
+  return group->applied;
+}
+
 void RequestHandler::AwaitReadIndex(const HostedShard& hosted, const cluster::ReadOptions& read,
                                     Callback<LogIndex> done) {
   consensus::Host* const host = environment_.host;
@@ -600,6 +626,7 @@ void RequestHandler::Enqueue(const std::shared_ptr<Call>& call, const Run& run, 
       KeyOf(*call->hosted, call->request.read.tenant,
             is_small ? Queue::kSmallReads : Queue::kLargeReads),
       [self = shared_from_this(), call, run, is_small] {
+        if (call->speculation && call->speculation->has_run) return self->Conclude(call, run);
         const Duration wait = self->environment_.clock->Now() - call->arrived_at;
         auto response = run(*call->hosted, call->request, is_small);
         if (!response.has_value()) return self->Enqueue(call, run, /*is_small=*/false);
@@ -607,7 +634,10 @@ void RequestHandler::Enqueue(const std::shared_ptr<Call>& call, const Run& run, 
           (*response)->times.read_index_us = Microseconds(call->read_index_wait);
           (*response)->times.queue_us = Microseconds(wait - call->read_index_wait);
         }
-        call->responder(*std::move(response));
+        if (!call->speculation) return call->responder(*std::move(response));
+        call->speculation->response = *std::move(response);
+        call->speculation->has_run = true;
+        if (call->EndStep()) self->Conclude(call, run);
       },
       [&read = call->request.read, clock = environment_.clock] {
         return !CheckReadActive(read, clock->Now()).ok();
@@ -615,6 +645,23 @@ void RequestHandler::Enqueue(const std::shared_ptr<Call>& call, const Run& run, 
   if (queued) return;
   call->responder(MakeError(Reason::kOverloaded, "too many searches are queued on this worker",
                             {{"retry_after_ms", "50"}}));
+}
+
+template <typename Call, typename Run>
+void RequestHandler::Conclude(const std::shared_ptr<Call>& call, const Run& run) {
+  auto [applied, read_index, response, has_run] = *std::exchange(call->speculation, std::nullopt);
+  if (!read_index.ok())
+    return call->responder(TranslateGroupError(read_index.status(), call->hosted->info.id));
+  call->read_index_wait = environment_.clock->Now() - call->arrived_at;
+  if (*read_index > applied) {
+    CoverageMark("speculative_search_repeated");
+    return Enqueue(call, run, IsSmall(call->request, *call->hosted->collection));
+  }
+  if (response.ok()) {
+    response->times.read_index_us =
+        Microseconds(call->read_index_wait) - response->times.queue_us - response->times.execute_us;
+  }
+  call->responder(std::move(response));
 }
 
 template <typename Request, typename Response, typename Validate, typename Execute>
@@ -704,6 +751,18 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   auto call = std::make_shared<Call>(
       Call{std::move(ticket), std::move(request), hosted, Responder(std::move(finish)), begin});
   if (read_index.has_value()) return Enqueue(call, run, is_small);
+  if constexpr (std::is_same_v<Request, cluster::SearchRequest>) {
+    if (const auto applied = IndexToSpeculateAt(*hosted, call->request.read)) {
+      call->speculation = typename Call::Speculation{*applied};
+      AwaitReadIndex(*hosted, call->request.read,
+                     [self = shared_from_this(), call, run](StatusOr<LogIndex> index) {
+                       call->speculation->read_index = std::move(index);
+                       // The response must not be delivered on a Raft thread.
+                       if (call->EndStep()) self->Enqueue(call, run, /*is_small=*/true);
+                     });
+      return Enqueue(call, run, is_small);
+    }
+  }
   AwaitReadIndex(
       *hosted, call->request.read,
       [self = shared_from_this(), call, run, is_small](const StatusOr<LogIndex>& index) {

@@ -42,7 +42,8 @@ Status CheckReadActive(const cluster::ReadOptions& read, TimePoint now);
 // large by its estimated cost. A small read runs on the caller's thread if the read index is
 // available immediately. All other reads run on the executor, never on the Raft threads. A small
 // read has a low work budget (a limit on CPU work). If it exceeds that budget, it restarts in the
-// executor's queue for the collection's large reads.
+// executor's queue for the collection's large reads. A search may run while its read index is being
+// confirmed (ADR 68).
 //
 // Thread-safe. Requests in flight hold a shared_ptr to the handler.
 class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
@@ -148,6 +149,12 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   // small read that exceeds its work budget is queued again as a large one.
   template <typename Call, typename Run>
   void Enqueue(const std::shared_ptr<Call>& call, const Run& run, bool is_small);
+  // Responds to a speculative read, or repeats it. Call on the executor, after both of its steps.
+  template <typename Call, typename Run>
+  void Conclude(const std::shared_ptr<Call>& call, const Run& run);
+  // Returns the applied index if a search should run before it has its read index.
+  std::optional<LogIndex> IndexToSpeculateAt(const HostedShard& hosted,
+                                             const cluster::ReadOptions& read) const;
   // Returns the read index if it is available without waiting.
   template <typename Request>
   std::optional<LogIndex> TryGetReadIndex(const HostedShard& hosted, const Request& request) const;

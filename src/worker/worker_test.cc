@@ -107,6 +107,31 @@ TEST_F(WorkerTest, ReadsSatisfyTheirConsistencyLevel) {
   }
 }
 
+TEST_F(WorkerTest, SearchThatRanBeforeItsReadIndexIsRepeatedIfStale) {
+  options_.search_concurrency = 1;
+  StartWith({Collection("a", {16})});
+  ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
+  host_->DisableFastReads();
+  const auto search = [&](absl::FunctionRef<void()> before_read_index) {
+    SearchQuery query;
+    query.vector = {0, 2, 0, 1};
+    cluster::SearchRequest request{RouteTo(16), {}, std::vector<SearchQuery>{query}, {}};
+    return SyncCall<cluster::SearchResponse>([&](auto done) {
+      host_->HoldReads();
+      worker_->Search(request, std::move(done));
+      // This search is queued behind the first, which has therefore run.
+      request.read = {.consistency = Consistency::kEventual, .must_offload = true};
+      EXPECT_TRUE(Search(request).ok());
+      before_read_index();
+      host_->ReleaseReads();
+    });
+  };
+  EXPECT_EQ(search([] {})->results[0].size(), 1u);
+  EXPECT_EQ(search([&] { EXPECT_TRUE(Upsert(16, {MakePoint(2)}).ok()); })->results[0].size(), 2u);
+  const auto deposed = search([&] { host_->SetIsLeader(GroupOf(ShardId(16)), false); });
+  EXPECT_EQ(ReasonOf(deposed.status()), Reason::kUnavailable);
+}
+
 // A backup may be based on a newer cluster map (the cluster metadata) than this node has, so it may
 // expect a vector field that the shard does not have yet.
 TEST_F(WorkerTest, ExportFailsIfShardLacksExpectedVectorField) {

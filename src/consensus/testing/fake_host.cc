@@ -101,7 +101,22 @@ std::optional<LogIndex> FakeHost::TryReadIndex(GroupId id) const {
   return group->machine->AppliedIndex();
 }
 
+void FakeHost::HoldReads() {
+  MutexLock lock(mutex_);
+  held_reads_.emplace();
+}
+
+void FakeHost::ReleaseReads() {
+  auto reads = [this] {
+    MutexLock lock(mutex_);
+    return *std::exchange(held_reads_, std::nullopt);
+  }();
+  for (auto& [id, done] : reads) ReadIndex(id, kNoDeadline, std::move(done));
+}
+
 void FakeHost::ReadIndex(GroupId id, Deadline, Callback<LogIndex> done) {
+  if (MutexLock lock(mutex_); held_reads_.has_value())
+    return held_reads_->push_back({id, std::move(done)});
   const GroupPtr group = Find(id);
   if (group == nullptr) return done(NotRunningError(id));
   StatusOr<LogIndex> index = LogIndex();

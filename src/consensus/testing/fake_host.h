@@ -62,6 +62,9 @@ class FakeHost : public Host {
   void SetIsLeader(GroupId group, bool is_leader);
   // Makes TryReadIndex return nullopt, which forces readers to call ReadIndex.
   void DisableFastReads() { fast_reads_ = false; }
+  // Postpones calls to ReadIndex until ReleaseReads.
+  void HoldReads();
+  void ReleaseReads();
   bool IsRunning(GroupId group) const;
 
  private:
@@ -88,6 +91,8 @@ class FakeHost : public Host {
   std::atomic<bool> fast_reads_{true};
   mutable Mutex mutex_;
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
+  std::optional<std::vector<std::pair<GroupId, Callback<LogIndex>>>> held_reads_
+      ABSL_GUARDED_BY(mutex_);
   std::map<GroupId, GroupPtr> groups_ ABSL_GUARDED_BY(mutex_);
 };
 
