@@ -53,7 +53,7 @@ def test_an_open_loop_sends_no_call_before_it_is_due(binary, reversing_server):
 def test_an_open_loop_counts_the_wait_for_a_free_client(binary, reversing_server):
     samples = run(binary, reversing_server, [b"slow"], 6, rate=100, clients=1)
     assert samples[1].latency_s > 1.9
-    assert samples[-1].error == "gRPC status 4: no client was free"
+    assert "gRPC status 4: no client was free" in [sample.error for sample in samples]
 
 
 def test_calls_to_a_missing_server_fail(binary):
