@@ -84,6 +84,13 @@ test-disk-faults: $(if $(VECTRON_BINARY),,build) ## damage every kind of file in
 	@scripts/test-environment $(VENV)
 	@VECTRON_DISK_FAULTS=all $(VENV)/bin/python -m pytest -q -n 6 --dist load tests/cluster/test_disk_faults.py
 
+.PHONY: test-upgrade
+test-upgrade: $(if $(VECTRON_BINARY),,build) ## upgrade a cluster from the previous release, which it builds; OLD=<file> uses that binary
+	@scripts/install-deps build test
+	@scripts/test-environment $(VENV)
+	@$(if $(OLD),,scripts/build-previous-release)
+	@VECTRON_OLD_BINARY="$(or $(OLD),build/previous/vectron)" $(VENV)/bin/python -m pytest -q tests/upgrade/test_rolling_upgrade.py
+
 .PHONY: test-clients
 test-clients: $(if $(VECTRON_BINARY),,build) ## test Qdrant's Go and Java clients; needs Go 1.24, Java 17 and Maven
 	@scripts/install-deps example

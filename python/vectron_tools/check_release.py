@@ -23,6 +23,7 @@ STEPS = {
     "security": ["test-security"],
     "wheel": ["wheel", "test-wheel"],
     "neon": ["neon"],
+    "upgrade": ["test-upgrade"],
     "kubernetes": ["test-kubernetes"],
     "disk-faults": ["test-disk-faults"],
     "elasticity": ["elasticity"],

@@ -2,12 +2,15 @@
 
 VECTRON_TEST_NEXT_RELEASE makes the binary under test support one more cluster version, and the old
 release is simulated by running it with `--cluster-version-max 1`. To use a real older build
-instead, set VECTRON_OLD_BINARY. That build must support cluster version 1.
+instead, set VECTRON_OLD_BINARY, as `make test-upgrade` does. That build must support cluster
+version 1.
 """
 
 import concurrent.futures
+import math
 import os
 import pathlib
+import random
 import re
 import threading
 
@@ -98,6 +101,37 @@ class Load:
         assert [hit["id"] for hit in response["result"]["points"]] == [point]
 
 
+class Archive:
+    """A collection that the old release has loaded and indexed, and that nobody changes."""
+
+    PATH = "/collections/archive"
+
+    def __init__(self, node):
+        rng = random.Random(1)
+        self._vectors = [[rng.randrange(1000) for _ in range(8)] for _ in range(2000)]
+        node.call("PUT", self.PATH, {"vectors": {"size": 8, "distance": "Euclid"}})
+        index = {"field_name": "title", "field_schema": "text"}
+        node.call("PUT", f"{self.PATH}/index?wait=true", index)
+        points = [
+            {"id": id, "vector": vector, "payload": {"title": f"volume v{id % 7}"}}
+            for id, vector in enumerate(self._vectors)
+        ]
+        node.call("PUT", f"{self.PATH}/points?wait=true", {"points": points})
+
+    def check(self, node):
+        assert node.call("POST", f"{self.PATH}/points/count", {})["count"] == len(self._vectors)
+        query = self._vectors[0]
+        body = {
+            "query": query,
+            "filter": {"must": [{"key": "title", "match": {"text": "v3"}}]},
+            "params": {"hnsw_ef": 2000},
+        }
+        hits = node.call("POST", f"{self.PATH}/points/query", body)["points"]
+        matching = range(3, len(self._vectors), 7)
+        nearest = sorted(matching, key=lambda id: math.dist(query, self._vectors[id]))[:10]
+        assert [hit["id"] for hit in hits] == nearest
+
+
 @pytest.fixture
 def old_binary(binary):
     return pathlib.Path(os.environ.get("VECTRON_OLD_BINARY") or binary).resolve()
@@ -105,7 +139,8 @@ def old_binary(binary):
 
 @pytest.fixture
 def old_cluster(old_binary, tmp_path):
-    cluster = local_cluster.Cluster(old_binary, tmp_path / "cluster", PIN_VERSION, NEXT_RELEASE)
+    flags = [f"--backup-target=default={tmp_path}/backups", *PIN_VERSION]
+    cluster = local_cluster.Cluster(old_binary, tmp_path / "cluster", flags, NEXT_RELEASE)
     try:
         yield cluster.up(3)
     finally:
@@ -126,7 +161,9 @@ def test_rolling_upgrade_under_load(old_cluster, old_binary, binary, run, tmp_pa
     first, second, third = cluster.nodes
     config = {"vectors": {"size": 2, "distance": "Euclid"}, "shard_number": 3}
     assert first.http("PUT", "/collections/docs", config)[0] == 200
+    archive = Archive(first)
     cluster.wait_healthy()
+    first.call("POST", "/backups?wait=true", {"name": "before"})
 
     with Load(cluster.nodes) as load:
 
@@ -139,6 +176,7 @@ def test_rolling_upgrade_under_load(old_cluster, old_binary, binary, run, tmp_pa
             cluster.wait_healthy()
             load.exclude(None)
             load.wait_for_progress()
+            archive.check(node)
 
         assert versions(first) == (1, [1, 1, 1])
         restart(first, binary, pin_version=False)
@@ -146,6 +184,11 @@ def test_rolling_upgrade_under_load(old_cluster, old_binary, binary, run, tmp_pa
         assert newest > 1
         restart(second, binary, pin_version=False)
         assert versions(first) == (1, [1, newest, newest])
+        ivf = {"hnsw_config": {"kind": "ivf"}}
+        vectors = {"vectors": config["vectors"]}
+        for method, path, body in [("PATCH", Archive.PATH, {}), ("PUT", "/collections/a", vectors)]:
+            refusal = first.http(method, path, body | ivf)[1]["status"]
+            assert refusal["reason"] == "UNSUPPORTED" or "newer version" in refusal["error"]
 
         # Hold the first node back and upgrade the third. One such node is enough to keep the cluster
         # at version 1.
@@ -185,3 +228,11 @@ def test_rolling_upgrade_under_load(old_cluster, old_binary, binary, run, tmp_pa
     assert status == 200, response
     assert [point["id"] for point in response["result"]["points"]] == sorted(load.written)
     cluster.check_replicas()  # vectron admin verify
+
+    # The old release's backup can be restored, and takes the new release's settings.
+    for name in ("docs", "archive"):
+        first.call("DELETE", f"/collections/{name}")
+    second.call("POST", "/backups/before/restore?wait=true", {})
+    second.call("PATCH", Archive.PATH, ivf)
+    for node in cluster.nodes:
+        archive.check(node)
