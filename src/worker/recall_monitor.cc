@@ -26,6 +26,9 @@ constexpr double kDefaultIvfRecall = 0.95;
 constexpr uint32_t kReferenceEfFactor = 8;
 constexpr uint32_t kReferenceEfMin = 1'536;
 constexpr uint64_t kScannedCountMax = 128;
+// A search adapts its effort, so a higher ef may find less than a lower one. Stopping at the first
+// rung that finds everything overestimated the recall of IVF indexes by 0.02.
+constexpr int kPerfectRungCount = 4;
 // Learning takes this long in one go, and this share of the time.
 constexpr std::chrono::milliseconds kLearningTime{250};
 constexpr int kLearningTimeDivisor = 4;
@@ -246,6 +249,7 @@ void RecallMonitor::Calibrate(const Sample& sample) {
     const double expected = WeightOfFound(exact, exact, weights);
     RecallTuner::Curve recalls;
     recalls.fill(1);
+    int perfect_count = 0;
     for (size_t rung = 0; rung < recalls.size() && expected > 0; ++rung) {
       const uint32_t ef = RecallTuner::EfOfRung(rung);
       if (ef >= sample.reference_ef) break;
@@ -258,7 +262,8 @@ void RecallMonitor::Calibrate(const Sample& sample) {
       // A scan tells nothing about the index, which a little more data would make the search use.
       if (rung == 0 && explanation.plan == "scan") return RecallTuner::StartingCurve(sample.is_ivf);
       recalls[rung] = WeightOfFound(exact, std::move(found), weights) / expected;
-      if (recalls[rung] == 1) break;
+      perfect_count = recalls[rung] == 1 ? perfect_count + 1 : 0;
+      if (perfect_count == kPerfectRungCount) break;
     }
     return recalls;
   };
