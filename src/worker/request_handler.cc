@@ -259,6 +259,15 @@ Status MarkStringKeys(shard::ShardReader& reader, Response* response) {
   return status;
 }
 
+// Returns whether a search should run before it has its read index.
+bool ShouldSpeculate(const consensus::GroupStatus& group, const cluster::ReadOptions& read) {
+  // On a busy node, the extra handoff costs more than the overlap gains.
+  if (read.consistency != Consistency::kLinearizable || read.is_thread_busy || read.must_offload)
+    return false;
+  // With a write in flight, the search would probably have to be repeated.
+  return group.leader.has_value() && group.applied == group.last_index;
+}
+
 uint64_t Microseconds(Duration duration) { return duration / std::chrono::microseconds(1); }
 
 }  // namespace
@@ -491,13 +500,6 @@ bool RequestHandler::IsLeader(const HostedShard& hosted) const {
   return group.ok() && group->is_leader;
 }
 
-Status RequestHandler::CheckCaughtUp(const HostedShard& hosted) const {
-  if (hosted.info.copy_count() == 1) return OkStatus();
-  const auto group = environment_.host->GetStatus(hosted.group());
-  if (!group.ok() || !group->is_behind) return OkStatus();
-  return RecoveringError("this replica is catching up");
-}
-
 void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
   uint64_t reserved_bytes = EstimateApplyMemoryBytes(call->request.op);
   if (reserved_bytes > 0 && environment_.memory != nullptr && IsLeader(*call->hosted)) {
@@ -564,17 +566,6 @@ std::optional<LogIndex> RequestHandler::TryGetReadIndex(const HostedShard& hoste
     return std::nullopt;
   }
   return visible_index;
-}
-
-std::optional<LogIndex> RequestHandler::IndexToSpeculateAt(const HostedShard& hosted,
-                                                           const cluster::ReadOptions& read) const {
-  // On a busy node, the extra handoff costs more than the overlap gains.
-  if (read.consistency != Consistency::kLinearizable || read.is_thread_busy || read.must_offload)
-    return std::nullopt;
-  // With a write in flight, the search would probably have to be repeated.
-  const auto group = environment_.host->GetStatus(hosted.group());
-  if (!group.ok() || !group->leader || group->applied != group->last_index) return std::nullopt;
-  return group->applied;
 }
 
 void RequestHandler::AwaitReadIndex(const HostedShard& hosted, const cluster::ReadOptions& read,
@@ -681,9 +672,17 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   if (!found.ok()) return reject(found.status());
   const HostedShardPtr hosted = *std::move(found);
   if (!hosted->info.fence.Admits(request.route.catalog)) return reject(FencedError());
-  Status status = CheckReadActive(request.read, begin);
-  if (status.ok()) status = CheckCaughtUp(*hosted);
-  if (!status.ok()) return reject(std::move(status));
+  if (Status active = CheckReadActive(request.read, begin); !active.ok())
+    return reject(std::move(active));
+  std::optional<LogIndex> speculation_index;
+  if (hosted->info.copy_count() > 1) {
+    if (const auto group = environment_.host->GetStatus(hosted->group()); group.ok()) {
+      // Reads of any consistency level should go to another replica.
+      if (group->is_behind) return reject(RecoveringError("this replica is catching up"));
+      if (operation == Operation::kSearch && ShouldSpeculate(*group, request.read))
+        speculation_index = group->applied;
+    }
+  }
 
   const auto run = [this, validate, execute](const HostedShard& at, const Request& r,
                                              bool is_small) {
@@ -751,27 +750,23 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   auto call = std::make_shared<Call>(
       Call{std::move(ticket), std::move(request), hosted, Responder(std::move(finish)), begin});
   if (read_index.has_value()) return Enqueue(call, run, is_small);
-  if constexpr (std::is_same_v<Request, cluster::SearchRequest>) {
-    if (const auto applied = IndexToSpeculateAt(*hosted, call->request.read)) {
-      call->speculation = typename Call::Speculation{*applied};
-      AwaitReadIndex(*hosted, call->request.read,
-                     [self = shared_from_this(), call, run](StatusOr<LogIndex> index) {
-                       call->speculation->read_index = std::move(index);
-                       // The response must not be delivered on a Raft thread.
-                       if (call->EndStep()) self->Enqueue(call, run, /*is_small=*/true);
-                     });
-      return Enqueue(call, run, is_small);
-    }
-  }
+  const bool speculates = speculation_index.has_value();
+  if (speculates) call->speculation = typename Call::Speculation{*speculation_index};
   AwaitReadIndex(
       *hosted, call->request.read,
-      [self = shared_from_this(), call, run, is_small](const StatusOr<LogIndex>& index) {
-        if (!index.ok()) {
-          return call->responder(self->TranslateGroupError(index.status(), call->hosted->info.id));
+      [self = shared_from_this(), call, run, is_small, speculates](StatusOr<LogIndex> index) {
+        if (speculates) {
+          call->speculation->read_index = std::move(index);
+          // The response must not be delivered on a Raft thread.
+          if (call->EndStep()) self->Enqueue(call, run, /*is_small=*/true);
+        } else if (index.ok()) {
+          call->read_index_wait = self->environment_.clock->Now() - call->arrived_at;
+          self->Enqueue(call, run, is_small);
+        } else {
+          call->responder(self->TranslateGroupError(index.status(), call->hosted->info.id));
         }
-        call->read_index_wait = self->environment_.clock->Now() - call->arrived_at;
-        self->Enqueue(call, run, is_small);
       });
+  if (speculates) Enqueue(call, run, is_small);
 }
 
 void RequestHandler::Search(cluster::SearchRequest request,

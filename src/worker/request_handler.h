@@ -126,9 +126,6 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   void EndTurn(WriteCall* call, const Status& status) const;
   shard::UsageRule UsageRuleOf(const HostedShard& hosted) const;
   bool IsLeader(const HostedShard& hosted) const;
-  // Returns UNAVAILABLE if this replica is so far behind that reads of any consistency level should
-  // go to another one.
-  Status CheckCaughtUp(const HostedShard& hosted) const;
   // Returns how long to delay the write, or the error with which admission control rejects it.
   StatusOr<Duration> Admit(const WriteOp& op, const HostedShard& hosted, Deadline deadline) const;
 
@@ -152,9 +149,6 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   // Responds to a speculative read, or repeats it. Call on the executor, after both of its steps.
   template <typename Call, typename Run>
   void Conclude(const std::shared_ptr<Call>& call, const Run& run);
-  // Returns the applied index if a search should run before it has its read index.
-  std::optional<LogIndex> IndexToSpeculateAt(const HostedShard& hosted,
-                                             const cluster::ReadOptions& read) const;
   // Returns the read index if it is available without waiting.
   template <typename Request>
   std::optional<LogIndex> TryGetReadIndex(const HostedShard& hosted, const Request& request) const;
