@@ -79,12 +79,9 @@ Status ValidateRegistration(const cluster::RegisterRequest& request) {
 // with the previous leader. Returns whether most of those workers have sent it a heartbeat.
 bool AreMostWorkersConfirmedAlive(const ClusterView& view) {
   size_t confirmed_count = 0;
-  size_t alive = 0;
-  for (const ClusterView::Node& node : view.nodes()) {
-    if (!node.AcceptsReplicas(/*for_placement=*/false)) continue;
-    ++alive;
-    confirmed_count += node.confirmed_alive ? 1 : 0;
-  }
+  for (const ClusterView::Node& node : view.nodes())
+    confirmed_count += node.AcceptsReplicas(/*for_placement=*/false) && node.confirmed_alive;
+  const size_t alive = view.CountWorkers();
   return 2 * confirmed_count > alive || alive == 0;
 }
 

@@ -90,8 +90,8 @@ bool AdmissionControl::IsIndexingBehind(uint64_t unindexed_count, double backlog
 }
 
 bool AdmissionControl::ShouldWait(ShardId shard, uint64_t unindexed_count, double backlog) const {
-  if (!IsIndexingBehind(unindexed_count, backlog)) return false;
   if (backlog > kWaitingBacklogMin) return true;
+  if (unindexed_count <= options_.unindexed_count_target) return false;
   // Indexing needs memory too, and a move to IVF indexes needs time.
   const MemoryLimit* const memory = options_.memory;
   if (memory != nullptr && memory->UsedBytes() > memory->high_watermark_bytes() / 2) return true;
