@@ -31,6 +31,7 @@ PAYLOAD_INDEXES = {
     "place": "geo",
 }
 PRODUCT_COUNT = 300
+ARTICLE_COUNT = 1500
 # A century, so that no point expires, but each needs the time of its last write.
 NOTE_TTL_SECONDS = 100 * 365 * 86400
 
@@ -91,6 +92,18 @@ def note(tenant, number):
     return {"id": number, "vector": {"words": text}, "payload": {"owner": tenant}}
 
 
+def article(number):
+    """Returns a point of the collection that the fixtures have had since 2.0.0."""
+    rare = ("parseHttpHeader", "向量数据库", "running shoes")[number] if number < 3 else "filler"
+    payload = {"body": f"Article {number} is about {rare}", "even": number % 2 == 0}
+    return {"id": number, "vector": image(number), "payload": payload}
+
+
+def articles(with_changes):
+    numbers = set(range(ARTICLE_COUNT))
+    return list(map(article, sorted(numbers ^ {3, ARTICLE_COUNT} if with_changes else numbers)))
+
+
 def _create(server):
     vectors = {
         "image": {"size": 16, "distance": "Euclid"},
@@ -124,6 +137,16 @@ def _create(server):
         body = {"shard_key": tenant, "points": [note(tenant, number) for number in range(3)]}
         server.call("PUT", "/collections/notes/points", body)
 
+    server.call("PUT", "/collections/offices", {"sharding_method": "custom"})
+    server.call("PUT", "/collections/offices/shards", {"shard_key": 12})
+
+    path = "/collections/articles"
+    settings = {"vectors": {"size": 16, "distance": "Euclid"}}
+    server.call("PUT", path, settings | {"hnsw_config": {"kind": "ivf", "recall": 0.99}})
+    for name, schema in {"body": {"type": "text", "scoring": True}, "even": "bool"}.items():
+        server.call("PUT", f"{path}/index", {"field_name": name, "field_schema": schema})
+    server.call("PUT", f"{path}/points", {"points": articles(False)})
+
 
 def _change(server):
     def ids(number):
@@ -144,6 +167,8 @@ def _change(server):
         "POST", "/collections/products/id-sets/favorites/add", {"ids": favorites(True)[-1:]}
     )
     server.call("DELETE", "/collections/notes/tenants/globex")
+    server.call("PUT", "/collections/articles/points", {"points": [article(ARTICLE_COUNT)]})
+    server.call("POST", "/collections/articles/points/delete", {"points": [3]})
 
 
 def _portable(member):
@@ -161,16 +186,18 @@ def write_fixture(binary):
     with (
         tempfile.TemporaryDirectory() as directory,
         vectron_process.Server(
-            binary, f"{directory}/data", f"{directory}/log", env=ENVIRONMENT
+            binary,
+            f"{directory}/data",
+            f"{directory}/log",
+            env=ENVIRONMENT | vectron_process.SMALL_THRESHOLDS,
         ) as server,
     ):
         server.start()
         version = server.http("GET", "/")[1]["vectron_version"]
         _create(server)
         secret = server.admin("keys", "create", name="acme", read="notes", tenant="acme")["secret"]
-        wait_until(
-            lambda: server.call("GET", "/collections/products")["status"] == "green", "the index"
-        )
+        for path in ("/collections/products", "/collections/articles"):
+            wait_until(lambda path=path: server.call("GET", path)["status"] == "green", "the index")
         server.restart()
         server.call("POST", "/backups?wait=true", {"name": "fixture", "api_keys": True})
         _change(server)

@@ -2,6 +2,7 @@
 
 import contextlib
 import math
+import re
 import shutil
 import subprocess
 import sys
@@ -15,8 +16,8 @@ ARCHIVES = sorted(fixture.FIXTURES.glob("*.tar.xz"))
 PRODUCTS = "/collections/shop"  # An alias.
 
 
-def test_the_first_release_has_a_fixture():
-    assert fixture.FIXTURES / "1.0.0.tar.xz" in ARCHIVES
+def test_each_major_release_has_a_fixture():
+    assert {"1.0.0.tar.xz", "2.0.0.tar.xz"} <= {archive.name for archive in ARCHIVES}
 
 
 @pytest.fixture(scope="module", params=ARCHIVES, ids=lambda path: path.name)
@@ -121,6 +122,29 @@ def test_the_stored_graphs_are_searched(archive, source, binary, tmp_path):
                 found_count += sum(distances[id] <= bound for id in query(server, PRODUCTS, **body))
             assert found_count >= 95
         test_no_graph_had_to_be_rebuilt(server)
+
+
+@pytest.mark.parametrize("archive", ARCHIVES[1:], ids=lambda path: path.name)
+def test_what_2_0_added_is_read_and_not_built_again(archive, source, binary, tmp_path):
+    path = "/collections/articles"
+    with serve(archive, source, binary, tmp_path, vectron_process.SMALL_THRESHOLDS) as server:
+        points = {point["id"]: point for point in fixture.articles(server.has_changes)}
+        even = {"must": [{"key": "even", "match": {"value": True}}]}
+        for number in (4, 700, 1499):
+            vector = points[number]["vector"]
+            assert query(server, path, query=vector, limit=1) == [number]
+            assert server.plans("articles", query=vector) == {"ivf"}
+        assert set(query(server, path, filter=even, limit=1000)) == {
+            n for n in points if n % 2 == 0
+        }
+        for number, text in enumerate(("http header", "数据库", '"running shoes"')):
+            assert query(server, path, query={"text": text}, using="body") == [number]
+        assert server.call("GET", path)["config"]["hnsw_config"]["recall"] == pytest.approx(0.99)
+        assert server.call("GET", "/collections/offices/shards")["shard_keys"] == [{"key": 12}]
+        log = server.log()
+        if server.has_changes:  # A backup does not have these indexes.
+            assert "ivf_loaded_from_files" in log and "postings_loaded_from_file" in log
+        assert not re.search("building .* again", log)
 
 
 def test_other_vector_indexes(server):
