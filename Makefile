@@ -166,7 +166,7 @@ bench-change: build ## compare this build with the binary OLD=<file>, on the tex
 	@bench/run replication "$(DATA)" --binary "$(OLD)" --binary build/release/vectron \
 	  --layouts 1x1 --ef 128 --rounds 8 $(ARGS)
 
-.PHONY: compare compare-publish
+.PHONY: compare compare-sift compare-passages compare-publish
 COMPARE_TOOLS ?= build/compare-tools
 COMPARE_RUN = "$(COMPARE_TOOLS)/venv/bin/python" bench/run
 
@@ -179,9 +179,29 @@ compare: $(if $(VECTRON),,build) ## compare with Milvus, Weaviate and Qdrant; se
 	  $(if $(filter 1,$(RESUME)),--resume) $(if $(VECTRON),--binary "vectron=$(VECTRON)") \
 	  $(if $(WEAVIATE),--binary "weaviate=$(WEAVIATE)") $(if $(QDRANT),--binary "qdrant=$(QDRANT)") $(ARGS)
 
-compare-publish: ## copy the last comparison, or RESULTS=<results.json>, into the docs; MERGE=1 keeps other results
+SIFT_URL ?= ftp://ftp.irisa.fr/local/texmex/corpus/sift.tar.gz
+
+build/sift:
+	@scripts/install-deps compare
+	@mkdir -p $@.partial
+	@curl --fail --location "$(SIFT_URL)" | tar -xz --strip-components=1 -C $@.partial
+	@mv $@.partial $@
+
+compare-sift: build/sift ## download SIFT-1M, and run the comparison of the README on it
+	@$(MAKE) --no-print-directory compare DATA=build/sift RELEASE=1
+
+compare-passages: $(if $(VECTRON),,build) ## compare on wide embeddings with text and filters; see docs/comparison.md
+	@scripts/install-deps compare
 	@scripts/compare-environment "$(COMPARE_TOOLS)"
-	@$(COMPARE_RUN) compare_publish $(RESULTS) $(if $(filter 1,$(MERGE)),--merge)
+	@$(COMPARE_RUN) kernel_chunks "$(or $(DATA),build/kernel-chunks)" --rows $(or $(ROWS),300000) \
+	  --phases load,search,restart --recall 0.95 --lancedb --milvus "$(COMPARE_TOOLS)" \
+	  $(if $(VECTRON),--binary "$(VECTRON)") $(if $(WEAVIATE),--weaviate "$(WEAVIATE)") \
+	  $(if $(QDRANT),--qdrant "$(QDRANT)") $(ARGS)
+
+compare-publish: ## copy the last comparison, or RESULTS=<results.json>, into the docs; MERGE=1 keeps other results; PASSAGES=<files>
+	@scripts/compare-environment "$(COMPARE_TOOLS)"
+	@$(COMPARE_RUN) compare_publish $(RESULTS) $(if $(filter 1,$(MERGE)),--merge) \
+	  $(if $(PASSAGES),--passages $(PASSAGES))
 
 .PHONY: vectordbbench
 vectordbbench: $(if $(VECTRON),,build) ## run VectorDBBench on the TEXMEX data set in DATA=<directory>

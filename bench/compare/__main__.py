@@ -17,15 +17,12 @@ import json
 import math
 import os
 import pathlib
-import platform
 import re
 import signal
 import sys
 
-import psutil
-
 from bench.harness import BenchError, K, MissingDependency, dataset
-from bench.harness.usage import CORES
+from bench.harness.usage import describe_machine
 from vectron_tools import BUILD_DIR, texmex, vectron_process
 
 from . import SYSTEMS, plan, report
@@ -227,8 +224,7 @@ def _settings(arguments, profile, data):
         "helm_values": ["=".join(pair) for pair in arguments.set],
         "data": data.describe(),
         "target": "Kubernetes" if arguments.kubernetes else "local processes",
-        "machine": f"{len(CORES)} {platform.machine()} cores, "
-        f"{psutil.virtual_memory().total / 2**30:.0f} GiB",
+        "machine": describe_machine(),
         "external": sorted(arguments.address),
         "quantized": arguments.quantize,
         "rate_seconds": profile.rate_seconds,

@@ -9,6 +9,11 @@ from bench.harness import K, MissingDependency
 from vectron_tools import texmex
 from vectron_tools.polling import wait_until
 
+# A command prefix for servers. They cannot raise their priority, and are killed if the caller dies.
+UNPRIVILEGED = ["setpriv", "--pdeathsig=KILL"]
+if os.geteuid() == 0:
+    UNPRIVILEGED += ["--bounding-set=-all", "--inh-caps=-all"]
+
 
 def smallest_ef(recall_at, target, tolerance_percent=10, ef_max=2048):
     """Returns an ef whose recall reaches `target`, within a tolerance of the smallest such ef.

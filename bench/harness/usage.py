@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import platform
 import resource
 import threading
 import time
@@ -12,6 +13,11 @@ from vectron_tools.vectron_process import cpu_seconds
 
 CORES = os.sched_getaffinity(0)
 _SAMPLE_INTERVAL_S = 0.5
+
+
+def describe_machine():
+    gib = psutil.virtual_memory().total / 2**30
+    return f"{len(CORES)} {platform.machine()} cores, {gib:.0f} GiB"
 
 
 def generator_limited(generator_cores, machine_cores, core_count):

@@ -1,7 +1,8 @@
-"""A day in the life of a code search over the Linux source, on several builds and on LanceDB."""
+"""A day in the life of a code search over the Linux source, on several builds and databases."""
 
 import argparse
 import contextlib
+import datetime
 import importlib.util
 import json
 import pathlib
@@ -10,38 +11,55 @@ import sys
 
 from bench.harness import MissingDependency
 from bench.harness.reporting import DEFAULT_BINARY, EXPECTED_ERRORS, make_parser, report
+from bench.harness.usage import describe_machine
 
 from . import generate
 from .data import Passages, Workload
 from .lancedb_engine import LanceDbEngine
-from .phases import PHASES, Day
+from .phases import PEER_PHASES, PHASES, Day
 from .table import table_rows
 from .vectron_engine import VectronEngine
 
 DEFAULT_ROWS = 1_000_000
 DEFAULT_PHASES = "load,search,restart,trickle,backup,split"
 LANCEDB = "lancedb"
+PEERS = ("milvus", "weaviate", "qdrant")
 
 
-def measure(arguments, directory):
+def prepare(arguments):
     if arguments.lancedb and not importlib.util.find_spec("lancedb"):
         raise MissingDependency(
             "--lancedb needs the packages in bench/kernel_chunks/requirements.txt"
         )
     if not generate.is_generated(arguments.data):
         generate.generate(arguments.archive, arguments.data, arguments.rows or DEFAULT_ROWS)
+    if arguments.peers:
+        from bench.compare.targets import isolation
+
+        isolation.isolate()
+
+
+def measure(arguments, directory):
     workload = Workload(Passages(arguments.data, arguments.rows))
     engines = []
     for name, binary in arguments.binary:
         pinned = {"hnsw_config": {"kind": "ivf"}} if name in arguments.ivf else {}
         config = arguments.dense_config | pinned
         engines.append(VectronEngine(name, directory / name, workload, binary, config))
+    for name, program in arguments.peers.items():
+        # Each needs the client package of its database.
+        module = importlib.import_module(f".{name}_engine", __package__)
+        engine_class = getattr(module, f"{name.title()}Engine")
+        engines.append(engine_class(name, directory / name, workload, program))
     if arguments.lancedb:
         refine_factor = arguments.lancedb_refine_factor
         engines.append(LanceDbEngine(LANCEDB, directory / LANCEDB, workload, refine_factor))
     day = Day(arguments, workload, engines)
     result = {
+        "date": datetime.date.today().isoformat(),
+        "machine": describe_machine(),
         "rows": workload.passages.rows,
+        "dimension": workload.passages.vectors.shape[1],
         "options": json.loads(json.dumps(vars(arguments), default=str)),
         "engines": day.results,
         "with_text_index": [engine.name for engine in engines if engine.has_text_index],
@@ -76,6 +94,18 @@ def phase_list(text):
     return phases
 
 
+def fraction(text):
+    if not 0 < float(text) <= 1:
+        raise argparse.ArgumentTypeError(f"{text} must be above 0 and at most 1")
+    return float(text)
+
+
+def existing_path(text):
+    if not pathlib.Path(text).exists():
+        raise argparse.ArgumentTypeError(f"{text} does not exist")
+    return pathlib.Path(text).resolve()
+
+
 def named_binary(text):
     match = re.fullmatch(r"(?:(\w[\w.-]*)=)?(.+)", text)
     if not match or not pathlib.Path(match[2]).is_file():
@@ -103,6 +133,19 @@ def parse_arguments(argv):
     )
     add("--ivf", action="append", default=[], metavar="NAME", help="a binary that pins IVF indexes")
     add("--lancedb", action="store_true", help="also run LanceDB")
+    add("--qdrant", type=existing_path, metavar="FILE", help="also run this Qdrant server")
+    add("--weaviate", type=existing_path, metavar="FILE", help="also run this Weaviate server")
+    add(
+        "--milvus",
+        type=existing_path,
+        metavar="DIRECTORY",
+        help="also run Milvus, from a directory prepared by scripts/compare-environment",
+    )
+    add(
+        "--recall",
+        type=fraction,
+        help="search at the lowest effort that reaches this recall (default: the default effort)",
+    )
     add(
         "--phases",
         type=phase_list,
@@ -135,16 +178,23 @@ def parse_arguments(argv):
     add("--lancedb-refine-factor", type=positive, default=5, help="its oversampling (%(default)s)")
     arguments = parser.parse_args(argv)
     arguments.binary = arguments.binary or [("vectron", DEFAULT_BINARY)]
-    names = [name for name, _ in arguments.binary] + [LANCEDB]
-    if len(set(names)) < len(names):
-        parser.error(f"each --binary needs its own name, other than {LANCEDB}: --binary NAME=FILE")
-    if unknown := set(arguments.ivf) - set(names[:-1]):
+    arguments.peers = {name: path for name in PEERS if (path := getattr(arguments, name))}
+    if arguments.peers and not set(arguments.phases) <= set(PEER_PHASES):
+        parser.error(f"the other servers support only --phases {','.join(PEER_PHASES)}")
+    names = [name for name, _ in arguments.binary]
+    if len({*names, LANCEDB, *PEERS}) < len(names) + 1 + len(PEERS):
+        parser.error("each --binary needs its own name, and not a database's: --binary NAME=FILE")
+    if unknown := set(arguments.ivf) - set(names):
         parser.error(f"--ivf {unknown.pop()} is not the name of a --binary")
     return arguments
 
 
 def main(argv=None):
     arguments = parse_arguments(argv)
+    try:
+        prepare(arguments)
+    except EXPECTED_ERRORS as error:
+        sys.exit(f"kernel_chunks: failed: {error}")
     report(arguments, measure, table_rows)
     if error := json.loads(arguments.out.read_text()).get("error"):
         sys.exit(f"kernel_chunks: failed: {error}")

@@ -2,16 +2,19 @@
 
 import abc
 import contextlib
+import threading
 import time
 
 import psutil
 
 from bench.harness import BenchError, load
+from bench.harness.reporting import print_status
 from vectron_tools.polling import wait_until
 from vectron_tools.vectron_process import cpu_seconds
 
 TIMEOUT_S = 24 * 3600
-_IDLE_CORES = 0.05
+_BATCH = 250
+_WRITERS = 4
 _MEMORY_SAMPLES_PER_S = 5
 
 
@@ -23,6 +26,9 @@ class Engine(abc.ABC):
 
     # Memory that does not belong to the database, if it is a library.
     host_bytes = 0
+    # The CPU usage below which it is assumed to have no work.
+    idle_cores = 0.05
+    has_keywords = True
     # Whether it finds keywords with Vectron's text index.
     has_text_index = False
     # Vectron's settings for the dense vector field.
@@ -54,21 +60,48 @@ class Engine(abc.ABC):
     def load(self):
         """Stores and indexes all passages."""
 
+    def optimize(self):
+        """Completes work that would otherwise disturb the searches after a load."""
+
     @abc.abstractmethod
-    def prepare(self, search):
-        """Encodes a data.Search, for `search`."""
+    def describe(self):
+        """Returns the "version" and the "index" of the loaded database, as text."""
+
+    @abc.abstractmethod
+    def efforts(self, ef):
+        """Returns alternative `params` of a dense search. Each finds more at a higher `ef`."""
+
+    def configure(self, **params):
+        """Applies those `params` of the next searches that are settings of the collection."""
+
+    @abc.abstractmethod
+    def prepare(self, search, **params):
+        """Encodes a data.Search, for `search`. `params` are those of the dense search."""
 
     @abc.abstractmethod
     def search(self, request):
         """Fetches the K best points with their payloads, and returns their ids."""
 
-    @abc.abstractmethod
     def replace(self, point):
         """Overwrites a stored data.Point."""
+        raise NotImplementedError
 
-    @abc.abstractmethod
     def back_up(self):
         """Makes a backup, and returns the bytes that it adds to the earlier ones."""
+        raise NotImplementedError
+
+    def store_all(self, passages, store):
+        """Calls `store` with each batch of data.Point, from several threads."""
+        batches, lock = passages.batches(_BATCH), threading.Lock()
+
+        def store_next(_index):
+            with lock:
+                batch = next(batches)
+            store(batch)
+            if batch[0].id and batch[0].id % 50_000 == 0:
+                print_status(f"{self.name}: stored {batch[0].id:,} passages")
+
+        load.Load(store_next, _WRITERS, passages.rows / _BATCH).run()
 
     def is_running(self):
         return self.process is not None and self.process.poll() is None
@@ -101,7 +134,7 @@ class Engine(abc.ABC):
             self.check_running()
             before = self.cpu_s()
             time.sleep(window_s)
-            return self.cpu_s() - before < _IDLE_CORES * window_s
+            return self.cpu_s() - before < self.idle_cores * window_s
 
         wait_until(is_idle, f"{self.name} to be idle", timeout_s, interval_s=0)
 

@@ -1,5 +1,6 @@
 """LanceDB. It is a library, so a child process hosts it, which can be measured like a server."""
 
+import importlib.metadata
 import os
 import pickle
 import subprocess
@@ -54,8 +55,14 @@ class LanceDbEngine(Engine):
     def load(self):
         self._call("load", self._passages.directory, self._passages.rows)
 
-    def prepare(self, search):
-        return search.vector, search.text, search.area, self._refine_factor
+    def describe(self):
+        return {"version": importlib.metadata.version("lancedb"), "index": "IVF with RaBitQ codes"}
+
+    def efforts(self, ef):
+        return [{"probes": ef // 8, "refine_factor": factor} for factor in (3, 10)]
+
+    def prepare(self, search, probes=None, refine_factor=None):
+        return search.vector, search.text, search.area, probes, refine_factor or self._refine_factor
 
     def search(self, request):
         return self._call("search", *request)

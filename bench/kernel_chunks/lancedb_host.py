@@ -55,7 +55,7 @@ class Host:
         for column, config in indexes.items():
             table.create_index(column, config=config)
 
-    def search(self, vector, text, area, refine_factor):
+    def search(self, vector, text, area, probes, refine_factor):
         columns = ["id", "path", "area", "line", "text"]
         if text is None:
             query = self._table.search(vector).limit(K).select([*columns, "_distance"])
@@ -67,6 +67,9 @@ class Host:
             query = query.rerank(RRFReranker(RRF_K)).limit(PREFETCH).select(columns)
         if vector is not None:
             query = query.distance_type("cosine").refine_factor(refine_factor)
+        if probes is not None:
+            # It probes further lists only if a filter leaves too few results.
+            query = query.maximum_nprobes(0).minimum_nprobes(probes)
         if area is not None:
             quoted = area.replace("'", "''")
             query = query.where(f"area = '{quoted}'", prefilter=True)

@@ -21,10 +21,12 @@ from .vectron_engine import VectronEngine
 
 # In the order in which they run. Those that change the data come last.
 PHASES = ("load", "search", "restart", "limit", "recall", "trickle", "backup", "split", "idle")
+PEER_PHASES = ("load", "search", "restart")
 _START_TIMEOUT_S = 1800
 _SLOWDOWN_MAX = 3
 _RECALLS = (0.9, 0.95, 0.97, 0.99)
 _EFS = [round(K * 2 ** (step / 4)) for step in range(32)]
+_EF_MAX = 1024
 _LESSONS_PER_BATCH = 100  # A replica queues only so many searches of a client to learn from.
 _SPLIT_SEARCHES_PER_S = 5
 _IDLE_POINTS = 1000
@@ -105,7 +107,9 @@ class Day:
             with engine.measured() as cost:
                 engine.load()
                 cost["elapsed_s"] = time.monotonic() - begin
+                engine.optimize()
             cost["memory_bytes"] = engine.memory_bytes()
+            self._record(engine, "system", engine.describe())
             engine.stop()
             self._record(
                 engine, "load", cost | {"disk_bytes": measures.disk_bytes(engine.data_dir)}
@@ -115,7 +119,7 @@ class Day:
 
     def _serve(self, engine, launcher=()):
         """Starts the engine, and measures what it takes to answer a filtered hybrid search."""
-        search = self.workload.searches["hybrid"][0]
+        search = self.workload.searches["hybrid" if engine.has_keywords else "related"][0]
         request = engine.prepare(search)
         begin = engine.start(launcher)
         [ids] = wait_until(
@@ -128,16 +132,25 @@ class Day:
         return {"first_answer_s": time.monotonic() - begin, "recall": search.recall(ids)}
 
     def _search(self):
+        efforts = collections.defaultdict(dict)  # by engine and kind
         for kind in KINDS:
             searches = self.workload.searches[kind][: self.arguments.queries]
+            engines = [e for e in self.engines if e.has_keywords or searches[0].text is None]
+            for engine in engines if self.arguments.recall else ():
+                if searches[0].text is None:
+                    efforts[engine, kind] = _match_recall(engine, searches, self.arguments.recall)
+                elif kind == "hybrid":
+                    efforts[engine, kind] = efforts[engine, "related"]
             rounds = collections.defaultdict(list)
             # The first round only warms the caches.
             for number in range(1 + self.arguments.rounds):
-                for engine in measures.alternating(self.engines, number):
-                    rounds[engine].append(_run_searches(engine, searches))
+                for engine in measures.alternating(engines, number):
+                    rounds[engine].append(_run_searches(engine, searches, **efforts[engine, kind]))
             for engine, (_, *measured) in rounds.items():
-                medians = {key: statistics.median(r[key] for r in measured) for key in measured[0]}
-                self._record(engine, f"search, {kind}", medians)
+                figures = {key: statistics.median(r[key] for r in measured) for key in measured[0]}
+                if efforts[engine, kind]:
+                    figures["effort"] = efforts[engine, kind]
+                self._record(engine, f"search, {kind}", figures)
         for engine in self.engines:
             self._record(engine, "serving", {"memory_bytes": engine.memory_bytes()})
 
@@ -339,6 +352,22 @@ def _percentiles(seconds):
     return {"p50_ms": load.percentile_ms(seconds, 50), "p99_ms": load.percentile_ms(seconds, 99)}
 
 
+def _match_recall(engine, searches, recall):
+    """Returns the engine's fastest params that reach `recall`, or else those that come closest."""
+    candidates = []
+    for alternative in range(len(engine.efforts(K))):
+
+        @functools.cache
+        def run(ef, alternative=alternative):
+            return _run_searches(engine, searches, **engine.efforts(ef)[alternative])
+
+        ef = measures.smallest_ef(lambda ef: run(ef)["recall"], recall, ef_max=_EF_MAX) or _EF_MAX
+        params = engine.efforts(ef)[alternative]
+        warm = _run_searches(engine, searches, **params)
+        candidates.append((max(0, recall - warm["recall"]), warm["p50_ms"], alternative, params))
+    return min(candidates)[-1]
+
+
 def _measure_recalls(engine, earlier, held_out):
     """Yields each of _RECALLS, with what the lowest fixed ef that reaches it on `held_out` costs.
 
@@ -382,6 +411,7 @@ def _measure_recalls(engine, earlier, held_out):
 
 def _run_searches(engine, searches, **params):
     """Sends the searches one after another. Returns their latency, mean CPU time and recall."""
+    engine.configure(**params)
     requests = [engine.prepare(search, **params) for search in searches]
     cpu_s = engine.cpu_s()
     seconds, results = zip(*(_timed(engine.search, request) for request in requests))

@@ -9,7 +9,10 @@ def table_rows(result):
     steps = {}  # the names of each step's figures, in order
     for measured in engines.values():
         for step, figures in measured.items():
-            steps.setdefault(step, {}).update(dict.fromkeys(figures))
+            if step != "system":
+                steps.setdefault(step, {}).update(
+                    {name: None for name in figures if name != "effort"}
+                )
     lines = [("", list(engines))]
     for step, names in steps.items():
         for name in names:

@@ -4,24 +4,22 @@ import contextlib
 import itertools
 import json
 import shutil
-import threading
+import subprocess
 import time
 
 import grpc
 
-from bench.harness import BenchError, K, RequestError, load, measures, native_api, rest
+from bench.harness import BenchError, RequestError, measures, native_api, rest
 from bench.harness.reporting import print_status
 from vectron_tools import vectron_process
 
-from .data import PREFETCH, RRF_K
+from . import query_api
 from .engine import TIMEOUT_S, Engine
 
 _NAME = "passages"
 _PAYLOAD_INDEXES = {"path": "keyword", "area": "keyword", "line": "integer"}
 # This tokenizer has no stemmer or stop words by default, so its terms are those of data.py.
 _TEXT_INDEX = {"type": "text", "scoring": True, "tokenizer": "word"}
-_BATCH = 250
-_WRITERS = 4
 _REQUEST_TIMEOUT_S = 600
 _RETRIED = (grpc.StatusCode.RESOURCE_EXHAUSTED, grpc.StatusCode.UNAVAILABLE)
 
@@ -69,7 +67,7 @@ class VectronEngine(Engine):
         return self.server.process
 
     def start(self, launcher=()):
-        self.server.launcher = list(launcher)
+        self.server.launcher = [*launcher, *measures.UNPRIVILEGED]
         begin = time.monotonic()
         self.server.spawn()
         self.server.wait_ports(TIMEOUT_S)
@@ -93,16 +91,7 @@ class VectronEngine(Engine):
         passages = self.workload.passages
         self.server.wait_ready()
         self.create(_NAME, passages.vectors.shape[1], _PAYLOAD_INDEXES)
-        batches, lock = passages.batches(_BATCH), threading.Lock()
-
-        def store(_index):
-            with lock:
-                batch = next(batches)
-            self.store(_NAME, self.encode_points(batch))
-            if batch[0].id and batch[0].id % 50_000 == 0:
-                print_status(f"{self.name}: stored {batch[0].id:,} passages")
-
-        load.Load(store, _WRITERS, passages.rows / _BATCH).run()
+        self.store_all(passages, lambda batch: self.store(_NAME, self.encode_points(batch)))
         self.wait_indexed(_NAME)
         self.check_count(_NAME, passages.rows)
 
@@ -163,37 +152,30 @@ class VectronEngine(Engine):
                     raise BenchError(f"{self.name}: {method}: {error.details()}") from None
                 time.sleep(0.5)
 
+    def describe(self):
+        about = json.loads(subprocess.check_output([self.binary, "version", "--json"]))
+        return {
+            "version": f"{about['version']} (commit `{about['revision'][:8]}`)",
+            "index": json.dumps(self.dense_config) if self.dense_config else "default settings",
+        }
+
+    def efforts(self, ef):
+        return [{"hnsw_ef": ef}]
+
     def prepare(self, search, **params):
-        """`params` are those of the dense search."""
-        halves = []
-        if search.vector is not None:
-            dense = {"query": search.vector.tolist(), "using": "dense"}
-            halves.append(dense | {"params": params} if params else dense)
-        if search.text is not None and self.has_text_index:
-            text = {"query": search.text, "syntax": False}
-            halves.append({"query": {"text": text}, "using": "text"})
-        elif search.text is not None:
-            text = {"text": search.text, "model": "qdrant/bm25", "options": {"language": "none"}}
-            halves.append({"query": text, "using": "words"})
-        if len(halves) == 1:
-            body = halves[0]
+        if self.has_text_index:
+            keywords = {"query": {"text": {"query": search.text, "syntax": False}}, "using": "text"}
         else:
-            prefetch = [half | {"limit": PREFETCH} for half in halves]
-            body = {"prefetch": prefetch, "query": {"rrf": {"k": RRF_K + 1}}}  # Ranks start at 0.
-        if search.area is not None:
-            body["filter"] = {"must": [{"key": "area", "match": {"value": search.area}}]}
-        return rest.encode(body | {"limit": K, "with_payload": True})
+            text = {"text": search.text, "model": "qdrant/bm25", "options": {"language": "none"}}
+            keywords = {"query": text, "using": "words"}
+        return query_api.encode(search, keywords, params)
 
     def search(self, request, collection=_NAME):
-        path = f"/collections/{collection}/points/query"
         try:
-            response = rest.http(
-                "POST", self.server.http_address, path, request, _REQUEST_TIMEOUT_S
-            )
+            return query_api.send(self.server.http_address, collection, request)
         except RequestError:
             self.check_running()
             raise
-        return [point["id"] for point in json.loads(response)["result"]["points"]]
 
     def replace(self, point):
         self.store(_NAME, self.encode_points([point]))

@@ -109,10 +109,8 @@ def test_publish_adds_results_to_the_docs_and_keeps_other_text(finished_run, tmp
 
 def test_summary_has_both_topologies_and_only_the_dates_of_its_rows(finished_run):
     document = copy.deepcopy(finished_run[1])
-    document["cells"]["ingestion-vectron-cluster-100-8x1000"]["run"] = {
-        "date": "1999-01-01",
-        "commit": None,
-    }
+    other_load = document["cells"]["ingestion-vectron-cluster-100-8x1000"] | {"clients": 1}
+    document["cells"]["other"] = other_load | {"run": {"date": "1999-01-01", "commit": None}}
     summary = report.sections.summary(document)
     assert "Searches/s at 95% recall, one node (200 vectors)" in summary
     assert "Searches/s at 95% recall, three nodes (100 vectors)" in summary

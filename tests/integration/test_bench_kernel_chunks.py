@@ -3,16 +3,19 @@
 import io
 import json
 import random
+import shutil
 import string
 import tarfile
 
 import numpy as np
 import pytest
 
-from bench.harness import MissingDependency, measures
+from bench.compare.report import publish_passages
+from bench.harness import BenchError, MissingDependency, measures
 from bench.kernel_chunks import generate
 from bench.kernel_chunks.__main__ import main
 from bench.kernel_chunks.data import KINDS, Passages, Workload
+from vectron_tools import ROOT
 
 ROWS = 300
 
@@ -77,6 +80,23 @@ def test_recall_targets_are_compared_with_fixed_efforts(bench):
     for kind in ("dense", "unrelated"):
         assert figures[f"{kind} at recall 0.99"]["fixed_recall"] >= 0.99
         assert figures[f"{kind} at recall 0.99"]["target_recall"] >= 0.9
+
+
+def test_searches_at_a_matched_recall_are_published(bench, tmp_path):
+    result = bench("--phases=load,search,restart", "--ivf=vectron", "--recall=0.99")
+    ours = result["engines"]["vectron"]
+    assert ours["search, dense"]["recall"] >= 0.99 and ours["search, dense"]["effort"]["hnsw_ef"]
+    (tmp_path / "docs" / "comparison").mkdir(parents=True)
+    for name in ("README.md", "docs/comparison.md"):
+        shutil.copy(ROOT / name, tmp_path / name)
+    with pytest.raises(BenchError, match="complete run"):
+        publish_passages([result], tmp_path)
+
+    ours["load"]["elapsed_s"] = 2
+    milvus = {"system": ours["system"], "load": {"elapsed_s": 1}}
+    publish_passages([result, result | {"engines": {"milvus": milvus}}], tmp_path)
+    assert "| Seconds to load and index | 2 | **1** |" in (tmp_path / "README.md").read_text()
+    assert str(tmp_path) not in (tmp_path / "docs/comparison/passages.json").read_text()
 
 
 def test_recall_counts_only_the_exact_results(data):

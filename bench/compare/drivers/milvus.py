@@ -62,18 +62,22 @@ class MilvusDriver(Driver):
     def is_cluster_formed(self):
         return self._call("CheckHealth").isHealthy
 
-    def create_collection(self):
-        schema = schema_pb2.CollectionSchema(
-            name=self.collection,
-            fields=[
-                {"name": "id", "data_type": "Int64", "is_primary_key": True},
-                {
-                    "name": "vector",
-                    "data_type": "FloatVector",
-                    "type_params": _key_value_pairs(dim=self.options.dimension),
-                },
-            ],
-        )
+    def create_collection(self, fields=None, indexes=None):
+        """`fields` maps further fields to the maximum length of a string, or None for an integer.
+
+        `indexes` maps fields to the type of their scalar index.
+        """
+        self._scalar_indexes = indexes or {}
+        schema = schema_pb2.CollectionSchema(name=self.collection)
+        schema.fields.add(name="id", data_type="Int64", is_primary_key=True)
+        dimension = _key_value_pairs(dim=self.options.dimension)
+        schema.fields.add(name="vector", data_type="FloatVector", type_params=dimension)
+        for name, length in (fields or {}).items():
+            if length is None:
+                schema.fields.add(name=name, data_type="Int64")
+            else:
+                limit = _key_value_pairs(max_length=length)
+                schema.fields.add(name=name, data_type="VarChar", type_params=limit)
         self._call(
             "CreateCollection",
             schema=schema.SerializeToString(),
@@ -84,13 +88,17 @@ class MilvusDriver(Driver):
     def drop_collection(self):
         self._call("DropCollection")
 
-    def encode_write(self, first_id, vectors):
+    def encode_write(self, first_id, vectors, columns=None):
         request = milvus_pb2.InsertRequest(collection_name=self.collection, num_rows=len(vectors))
         ids = request.fields_data.add(type="Int64", field_name="id").scalars.long_data.data
         ids.extend(range(first_id, first_id + len(vectors)))
         column = request.fields_data.add(type="FloatVector", field_name="vector").vectors
         column.dim = self.options.dimension
         column.float_vector.data.extend(vectors.ravel().tolist())
+        for name, values in (columns or {}).items():
+            is_text = isinstance(values[0], str)
+            field = request.fields_data.add(type="VarChar" if is_text else "Int64", field_name=name)
+            (field.scalars.string_data if is_text else field.scalars.long_data).data.extend(values)
         return request.SerializeToString()
 
     def write(self, request, timeout_s):
@@ -109,11 +117,18 @@ class MilvusDriver(Driver):
         wait_for("the flush", lambda: self._call("GetFlushState", **state).flushed, math.inf)
         parameters = _key_value_pairs(index_type="HNSW", metric_type="L2", params=json.dumps(_HNSW))
         self._call("CreateIndex", field_name="vector", extra_params=parameters)
-        wait_for("the index", lambda: self._describe_index().state == common_pb2.Finished, math.inf)
+        for field, index_type in self._scalar_indexes.items():
+            parameters = _key_value_pairs(index_type=index_type)
+            self._call("CreateIndex", field_name=field, index_name=field, extra_params=parameters)
+        wait_for(
+            "the indexes",
+            lambda: all(index.state == common_pb2.Finished for index in self._describe_indexes()),
+            math.inf,
+        )
         self._call("LoadCollection", replica_number=self.options.replicas)
 
-    def _describe_index(self):
-        return self._call("DescribeIndex").index_descriptions[0]
+    def _describe_indexes(self):
+        return self._call("DescribeIndex").index_descriptions
 
     def is_indexed(self):
         return self._call("GetLoadingProgress").progress == 100
@@ -138,7 +153,7 @@ class MilvusDriver(Driver):
         """Returns whether the query nodes serve exactly the stored segments, all indexed."""
         stored = self._segment_ids("GetPersistentSegmentInfo")
         served = self._segment_ids("GetQuerySegmentInfo")
-        return stored == served and not self._describe_index().pending_index_rows
+        return stored == served and not any(i.pending_index_rows for i in self._describe_indexes())
 
     def _query(self, expression, field, timeout_s):
         response = self._call(
@@ -149,7 +164,7 @@ class MilvusDriver(Driver):
     def count(self):
         return self._query("", "count(*)", ADMIN_TIMEOUT_S)[0]
 
-    def encode_search(self, vector):
+    def encode_search(self, vector, **fields):
         group = common_pb2.PlaceholderGroup()
         group.placeholders.add(tag="$0", type="FloatVector", values=[vector.tobytes()])
         parameters = json.dumps({"ef": self.ef} if self.ef else {})
@@ -162,6 +177,7 @@ class MilvusDriver(Driver):
                 anns_field="vector", topk=K, metric_type="L2", params=parameters
             ),
             use_default_consistency=True,
+            **fields,
         ).SerializeToString()
 
     def result_ids(self, response):

@@ -1,5 +1,6 @@
 """Qdrant driver. Uses gRPC for writes and searches, and REST for the rest."""
 
+import contextlib
 import json
 import math
 
@@ -10,6 +11,11 @@ from bench.harness.rest import http
 
 from ..util import wait_for
 from . import ADMIN_TIMEOUT_S, Driver
+
+# Qdrant's guides advise indexing after a bulk load, and few large segments for throughput. The load
+# uses small ones, because inserting a sparse vector gets slower as its segment grows. Sizes are in kB.
+_WHILE_LOADING = {"indexing_threshold": 0, "max_segment_size": 50_000}
+_LOADED = {"indexing_threshold": 10_000, "max_segment_size": 5_000_000, "default_segment_number": 2}
 
 
 class QdrantDriver(Driver):
@@ -31,21 +37,20 @@ class QdrantDriver(Driver):
         }
 
     def is_cluster_formed(self):
-        return (
-            self.options.replicas == 1
-            or len(self.rest("GET", "/cluster")["result"].get("peers", ())) >= self.options.replicas
-        )
+        peers = self.rest("GET", "/cluster")["result"].get("peers", ())
+        return self.options.replicas == 1 or len(peers) >= self.options.replicas
 
-    def create_collection(self):
+    def create_collection(self, **settings):
         definition = {
             "vectors": {"size": self.options.dimension, "distance": "Euclid"},
             "shard_number": self.options.replicas,
             "replication_factor": self.options.replicas,
             "write_consistency_factor": self.options.replicas // 2 + 1,
+            "optimizers_config": _WHILE_LOADING,
         }
         if self.options.quantized:
             definition["quantization_config"] = {"scalar": {"type": "int8", "always_ram": True}}
-        self._call("PUT", body=definition)
+        self._call("PUT", body=definition | settings)
 
     def drop_collection(self):
         self._call("DELETE")
@@ -60,6 +65,12 @@ class QdrantDriver(Driver):
 
     def write(self, request, timeout_s):
         self.rpc("/qdrant.Points/Upsert", request, timeout_s)
+
+    def finish_load(self):
+        self._call("PATCH", body={"optimizers_config": _LOADED})
+        # The status stays green until the optimizers start, which they never do for a few vectors.
+        with contextlib.suppress(BenchError):
+            wait_for("the optimizers", lambda: not self.is_indexed(), timeout_s=2, interval_s=0.02)
 
     def is_indexed(self):
         """Returns whether every node reports "green", meaning that its optimizers are idle.

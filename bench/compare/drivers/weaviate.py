@@ -15,7 +15,7 @@ with warnings.catch_warnings(record=True):  # Undoes the import's changes to the
     from weaviate.proto.v1 import aggregate_pb2, batch_pb2, search_get_pb2
 
 
-def _uuid(number):
+def to_uuid(number):
     # The high bit avoids leading zero bytes, which Weaviate drops from binary ids.
     return str(uuid.UUID(int=1 << 127 | number))
 
@@ -42,19 +42,19 @@ class WeaviateDriver(Driver):
         ready = [node for node in cluster["statistics"] if node.get("ready")]
         return cluster["synchronized"] and len(ready) >= self.options.replicas
 
-    def create_collection(self):
+    def create_collection(self, distance="l2-squared", **settings):
         definition = {
             "class": self.collection,
             "vectorizer": "none",
             "vectorIndexType": "hnsw",
             "vectorIndexConfig": {
-                "distance": "l2-squared",
+                "distance": distance,
                 "rq": {"enabled": self.options.quantized},
             },
             "shardingConfig": {"desiredCount": self.options.replicas},
             "replicationConfig": {"factor": self.options.replicas},
         }
-        self.rest("POST", "/v1/schema", definition)
+        self.rest("POST", "/v1/schema", definition | settings)
         wait_for("the new shards", self.is_healthy)
         self._definition = self.rest("GET", f"/v1/schema/{self.collection}")
 
@@ -65,7 +65,7 @@ class WeaviateDriver(Driver):
         request = batch_pb2.BatchObjectsRequest(consistency_level="CONSISTENCY_LEVEL_QUORUM")
         for number, vector in enumerate(vectors, first_id):
             request.objects.add(
-                collection=self.collection, uuid=_uuid(number), vector_bytes=vector.tobytes()
+                collection=self.collection, uuid=to_uuid(number), vector_bytes=vector.tobytes()
             )
         return request.SerializeToString()
 
@@ -94,6 +94,7 @@ class WeaviateDriver(Driver):
 
     def set_ef(self, ef):
         """In Weaviate ef is a collection setting; -1 selects the default, dynamic ef."""
+        self._definition = self.rest("GET", f"/v1/schema/{self.collection}")
         self._definition["vectorIndexConfig"]["ef"] = ef or -1
         self.rest("PUT", f"/v1/schema/{self.collection}", self._definition)
         wait_for("all nodes to apply the new ef", self.is_healthy)
@@ -124,12 +125,12 @@ class WeaviateDriver(Driver):
             filters = {
                 "operator": "OPERATOR_CONTAINS_ANY",
                 "target": {"property": "_id"},
-                "value_text_array": {"values": [_uuid(number) for number in ids]},
+                "value_text_array": {"values": [to_uuid(number) for number in ids]},
             }
             request = self._encode_query(limit=len(ids), filters=filters)
             found.update(self.result_ids(self.search(request, timeout_s)))
         for number in set(ids) - found:
-            path = f"/v1/objects/{self.collection}/{_uuid(number)}?consistency_level=QUORUM"
+            path = f"/v1/objects/{self.collection}/{to_uuid(number)}?consistency_level=QUORUM"
             if self.rest("GET", path, timeout_s=timeout_s, missing_ok=True):
                 found.add(number)
         return found

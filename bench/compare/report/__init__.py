@@ -8,7 +8,7 @@ import markdown
 
 from bench.harness import BenchError
 
-from . import sections
+from . import passages, sections
 
 _STYLE = """
 body { font: 15px/1.5 system-ui, sans-serif; max-width: 75rem; margin: 2rem auto; padding: 0 1rem }
@@ -45,7 +45,7 @@ def publish(document, root):
         "docs/comparison-tables.md": sections.tables(document),
     }
     for name, content in pages.items():
-        _replace_marked(root / name, content)
+        _replace_marked(root / name, "comparison results", content)
     directory = root / "docs" / "comparison"
     directory.mkdir(exist_ok=True)
     for stale in directory.glob("*.png"):
@@ -55,8 +55,16 @@ def publish(document, root):
     (directory / "results.json").write_text(json.dumps(document) + "\n")
 
 
-def _replace_marked(path, content):
-    begin, end = "<!-- begin comparison results -->", "<!-- end comparison results -->"
+def publish_passages(results, root):
+    """Like `publish`, for a list of results of `bench/run kernel_chunks`."""
+    result = passages.publishable(results)
+    _replace_marked(root / "README.md", "passage results", passages.readme(result))
+    _replace_marked(root / "docs/comparison.md", "passage results", passages.overview(result))
+    (root / "docs/comparison/passages.json").write_text(json.dumps(result) + "\n")
+
+
+def _replace_marked(path, name, content):
+    begin, end = f"<!-- begin {name} -->", f"<!-- end {name} -->"
     text, count = re.subn(
         f"{begin}.*{end}",
         lambda _: f"{begin}\n\n{content}\n\n{end}",

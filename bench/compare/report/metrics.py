@@ -12,6 +12,11 @@ from ..results import run_of
 from .cells import disruption_s, fault, group_by, nodes, recovery_s, scale, successful_cells, system
 
 _DATA_KINDS = ("write", "search", "read")
+_INGESTION_HEADLINES = {
+    ("acknowledged_s", "single"): "Seconds to acknowledge the load, one node",
+    ("indexed_s", "single"): "Seconds to load and index, one node",
+    ("disk_bytes", "cluster"): "Disk in MB, three nodes",
+}
 
 
 @dataclass(frozen=True)
@@ -60,14 +65,13 @@ def _ingestion(document):
                 ("Disk, MB", "disk_bytes", 1e6),
             ]
         for title, field, unit in figures:
-            is_headline = reference and field == "indexed_s" and cell["topology"] == "single"
             yield Metric(
                 f"{title} ({scale(cell)}, {cell['clients']} client{'s' * (cell['clients'] > 1)}, "
                 f"batches of {cell['batch']:,})",
                 cell,
                 run[field] / unit,
                 [run],
-                "Seconds to load and index, one node" if is_headline else None,
+                _INGESTION_HEADLINES.get((field, cell["topology"])) if reference else None,
             )
 
 
@@ -89,11 +93,13 @@ def _search(document):
                 higher_is_better=True,
             )
             for run in runs["open_loop"]:
+                is_headline = (recall, run["rate"], cell["topology"]) == ("0.95", 100, "cluster")
                 yield Metric(
                     f"p99 in ms at {run['rate']:,} QPS and {suffix}",
                     cell,
                     run["p99_ms"] or math.inf,
                     [run],
+                    "p99 in ms at 100 searches/s, three nodes" if is_headline else None,
                 )
 
 

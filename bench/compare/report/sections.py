@@ -25,58 +25,25 @@ from .cells import (
     system_and_version,
 )
 from .metrics import metrics, vectron_loses
-
-_FOOTNOTES = {
-    "generator_limited": ("†", "The load generator limited this run."),
-    "machine_busy": ("‡", "Other work took over a quarter of the machine during this run."),
-}
-
-
-def _format_number(value, unit=1):
-    if value is None:
-        return "–"
-    if math.isinf(value):
-        return "timeout"
-    scaled = value / unit
-    return f"{scaled:,.0f}" if scaled >= 100 else f"{scaled:.3g}"
-
-
-def _footnote_marks(*runs):
-    return "".join(
-        mark for field, (mark, _) in _FOOTNOTES.items() if any(run[field] for run in runs)
-    )
-
-
-def _table(rows):
-    """Formats `rows` (dictionaries with the same keys) as a table, followed by its footnotes."""
-    lines = [rows[0].keys(), ["---"] * len(rows[0]), *(row.values() for row in rows)]
-    text = "\n".join(
-        "| "
-        + " | ".join(html.escape(str(value), quote=False).replace("|", "\\|") for value in line)
-        + " |"
-        for line in lines
-    )
-    notes = " ".join(f"{mark} {note}" for mark, note in _FOOTNOTES.values() if mark in text)
-    return f"{text}\n\n{notes}".strip()
+from .tables import footnote_marks, format_number, mark_best, table
 
 
 def _metric_table(rows, corner=""):
     """Formats `rows`, which maps titles to one Metric per system."""
     present = {metric.system for group in rows.values() for metric in group}
     blank = {name.title(): "not run" for name in SYSTEMS if name.title() in present}
-    return _table(
-        [
-            {corner: title}
-            | blank
-            | {m.system: _format_number(m.value) + _footnote_marks(*m.runs) for m in group}
-            for title, group in rows.items()
-        ]
-    )
+
+    def cells(group):
+        texts = [format_number(m.value) + footnote_marks(*m.runs) for m in group]
+        choose = max if group[0].higher_is_better else min
+        return zip((m.system for m in group), mark_best(texts, [m.value for m in group], choose))
+
+    return table([{corner: title} | blank | dict(cells(group)) for title, group in rows.items()])
 
 
 def _configurations(cells):
     configurations = {system_and_version(cell): cell["configuration"] for cell in cells}
-    return _table(
+    return table(
         [
             {
                 "System": name,
@@ -117,23 +84,23 @@ def _ingestion_rows(cells):
         yield {
             "Clients × batch": clients_and_batch(cell)
             + (f" ({active} active)" if active < cell["clients"] else ""),
-            "System": system(cell) + _footnote_marks(run),
-            "Last ack, s": _format_number(run["acknowledged_s"]),
-            "Acked/s": _format_number(cell["size"] / run["acknowledged_s"]),
-            "Indexed, s": _format_number(run["indexed_s"]),
-            "Indexed/s": _format_number(cell["size"] / run["indexed_s"]),
-            "CPU, s": _format_number(run["server_cpu_s"]),
-            "Peak memory, MB": _format_number(run["peak_memory_bytes"], 1e6),
-            "Disk, MB": _format_number(run["disk_bytes"], 1e6),
+            "System": system(cell) + footnote_marks(run),
+            "Last ack, s": format_number(run["acknowledged_s"]),
+            "Acked/s": format_number(cell["size"] / run["acknowledged_s"]),
+            "Indexed, s": format_number(run["indexed_s"]),
+            "Indexed/s": format_number(cell["size"] / run["indexed_s"]),
+            "CPU, s": format_number(run["server_cpu_s"]),
+            "Peak memory, MB": format_number(run["peak_memory_bytes"], 1e6),
+            "Disk, MB": format_number(run["disk_bytes"], 1e6),
             "Retries": run["retries"],
-            "Generator CPU, s": _format_number(run["generator_cpu_s"]),
+            "Generator CPU, s": format_number(run["generator_cpu_s"]),
         }
 
 
 def _format_qps(run):
     rounds = run.get("qps_by_round")
-    slowest = f" (slowest round {_format_number(min(rounds))})" if rounds else ""
-    return _format_number(run["qps"]) + slowest
+    slowest = f" (slowest round {format_number(min(rounds))})" if rounds else ""
+    return format_number(run["qps"]) + slowest
 
 
 def _search_rows(cells):
@@ -141,16 +108,16 @@ def _search_rows(cells):
         for setting, runs in cell["result"]["settings"].items():
             for run in (*runs["open_loop"], runs["closed_loop"]):
                 row = {
-                    "System": system(cell) + _footnote_marks(run),
+                    "System": system(cell) + footnote_marks(run),
                     "Setting": f"recall {setting}, ef {run['ef']}" if run["ef"] else setting,
-                    "Offered QPS": _format_number(run["rate"]) if run["rate"] else "closed loop",
+                    "Offered QPS": format_number(run["rate"]) if run["rate"] else "closed loop",
                     "Achieved QPS": _format_qps(run),
-                    "p50, ms": _format_number(run["p50_ms"] or math.inf),
-                    "p99, ms": _format_number(run["p99_ms"] or math.inf),
+                    "p50, ms": format_number(run["p50_ms"] or math.inf),
+                    "p99, ms": format_number(run["p99_ms"] or math.inf),
                     "Recall@10": f"{run['recall']:.3f}",
                     "Failed": f"{run['failed']:,} / {run['requests']:,}",
-                    "Server cores": _format_number(run["server_cpu_s"], run["seconds"]),
-                    "Searches per CPU second": _format_number(searches_per_cpu_s(run)),
+                    "Server cores": format_number(run["server_cpu_s"], run["seconds"]),
+                    "Searches per CPU second": format_number(searches_per_cpu_s(run)),
                     "Generator cores": f"{run['generator_cpu_s'] / run['seconds']:.2f}",
                 }
                 yield row
@@ -163,9 +130,9 @@ def _search_rows(cells):
 
 def _format_recovery(cells, *kinds):
     times = sorted(round(recovery_s(cell, *kinds), 2) for cell in cells)
-    spread = f" ({_format_number(times[0])}–{_format_number(times[-1])})" if len(times) > 1 else ""
+    spread = f" ({format_number(times[0])}–{format_number(times[-1])})" if len(times) > 1 else ""
     failed = sum(cell["result"]["kinds"][kind]["failed"] for cell in cells for kind in kinds)
-    return f"{_format_number(statistics.median(times))}{spread}; {failed:,} failed"
+    return f"{format_number(statistics.median(times))}{spread}; {failed:,} failed"
 
 
 def _fault_rows(cells):
@@ -178,19 +145,19 @@ def _fault_rows(cells):
         kinds = [kind for run in runs for kind in run["kinds"].values()]
         yield {
             "Fault": title,
-            "System": name + _footnote_marks(*runs),
+            "System": name + footnote_marks(*runs),
             "Healed / runs": f"{total(runs, 'healed')} / {len(runs)}",
             "Writes, s": _format_recovery(group, "write"),
             "Reads, s": _format_recovery(group, "search", "read"),
             "Schema changes, s": _format_recovery(group, "schema"),
-            "Slowest success, s": _format_number(max(kind["slowest_s"] or 0 for kind in kinds)),
+            "Slowest success, s": format_number(max(kind["slowest_s"] or 0 for kind in kinds)),
             "Failed requests": f"{total(kinds, 'failed'):,} / {total(kinds, 'requests'):,}",
             "Stalled requests": total(kinds, "disrupted") - total(kinds, "failed"),
             "Stale reads": total(runs, "stale_reads"),
             "Lost writes": f"{sum(run['lost_writes'] or 0 for run in runs):,} / "
             f"{total(runs, 'acknowledged_writes'):,}"
             + (" (some unreadable)" if total(runs, "lost_writes") is None else ""),
-            "Server cores": _format_number(total(runs, "server_cpu_s"), total(runs, "seconds")),
+            "Server cores": format_number(total(runs, "server_cpu_s"), total(runs, "seconds")),
             "Generator cores": f"{total(runs, 'generator_cpu_s') / total(runs, 'seconds'):.2f}",
         }
 
@@ -198,7 +165,7 @@ def _fault_rows(cells):
 def _elasticity_rows(cells):
     def p99_ms(kind):
         return " → ".join(
-            _format_number(kind[w]["p99_ms"] or math.inf) for w in ("before", "during")
+            format_number(kind[w]["p99_ms"] or math.inf) for w in ("before", "during")
         )
 
     for cell in cells:
@@ -209,7 +176,7 @@ def _elasticity_rows(cells):
                 step + (f" ({count} times)" if count > 1 else "")
                 for step, count in collections.Counter(run["steps"]).items()
             ),
-            "Rebalanced, s": _format_number(run["rebalanced_s"]),
+            "Rebalanced, s": format_number(run["rebalanced_s"]),
             "Data on new nodes": f"{run['data_share']:.0%}",
             "Search CPU on new nodes": f"{run['load_share']:.0%}",
             "Search p99, ms": p99_ms(kinds["search"]),
@@ -359,7 +326,7 @@ def overview(document, image_url):
         parts += [_image(plot, cells, image_url) for plot in plotters]
         parts.append(_explanation(experiment, run_of(document, cells[0])["settings"]))
         if experiment == "elasticity":
-            parts.append(_table(list(rows(cells))))
+            parts.append(table(list(rows(cells))))
     return "\n\n".join(filter(None, parts))
 
 
@@ -367,7 +334,7 @@ def _tables_of(document, experiment, cells):
     title, rows, _ = _EXPERIMENTS[experiment]
     yield f"## {title}"
     if experiment == "operations":
-        yield _table(list(rows(cells)))
+        yield table(list(rows(cells)))
         yield "\n".join(
             f"- {system(c)} sets "
             + ", ".join(f"`{name}={value}`" for name, value in c["result"]["values_set"].items())
@@ -379,7 +346,7 @@ def _tables_of(document, experiment, cells):
         yield "A recovery time is the median, with the range in parentheses."
     for name, group in group_by(cells, scale).items():
         yield from (f"### {name.capitalize()}", _dates(document, group), _configurations(group))
-        yield _table(list(rows(group)))
+        yield table(list(rows(group)))
 
 
 def tables(document):
@@ -389,5 +356,5 @@ def tables(document):
         if cells := successful_cells(document, experiment):
             parts += _tables_of(document, experiment, cells)
     if missing := list(_missing_rows(document)):
-        parts += ["## Not measured", _table(missing)]
+        parts += ["## Not measured", table(missing)]
     return "\n\n".join(parts)

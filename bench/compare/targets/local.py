@@ -36,6 +36,28 @@ class ProcessSpec:
     stage: int = 0  # the node starts when all nodes of lower stages are ready
     spare: bool = False  # the node starts only when the deployment grows
 
+    def install(self, home):
+        """Prepares the directory `home` for the first start."""
+        home.mkdir(parents=True, exist_ok=True)
+        for name, text in self.files.items():
+            (home / name).write_text(text)
+        if self.setup:
+            run("env", "--chdir", home, *self.setup)
+
+    def spawn(self, home, log_path, launcher=()):
+        """Starts the node in the directory `home`, through the command prefix `launcher`."""
+        environment = {"PATH": os.environ["PATH"], "HOME": home} | self.environment
+        with open(log_path, "ab") as log:
+            return subprocess.Popen(
+                [*launcher, *measures.UNPRIVILEGED, *map(str, self.command)],
+                cwd=home,
+                env={name: str(value) for name, value in environment.items()},
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                process_group=0,
+            )
+
 
 class LocalDeployment(ManagedDeployment):
     """Runs nodes as unprivileged child processes, which are killed if the harness dies.
@@ -71,12 +93,7 @@ class LocalDeployment(ManagedDeployment):
         for stage in sorted({spec.stage for spec in new_specs}):
             specs = [spec for spec in new_specs if spec.stage == stage]
             for spec in specs:
-                home = self._directory / spec.node.name
-                home.mkdir()
-                for name, text in spec.files.items():
-                    (home / name).write_text(text)
-                if spec.setup:
-                    run("env", "--chdir", home, *spec.setup)
+                spec.install(self._directory / spec.node.name)
                 self._spawn(spec)
             for spec in specs:
                 self._wait_ready(spec)
@@ -123,21 +140,9 @@ class LocalDeployment(ManagedDeployment):
         return measures.disk_bytes(self._directory)
 
     def _spawn(self, spec):
-        launcher = ["setpriv", "--pdeathsig=KILL"]
-        if os.geteuid() == 0:
-            launcher += ["--bounding-set=-all", "--inh-caps=-all"]
-        home = self._directory / spec.node.name
-        environment = {"PATH": os.environ["PATH"], "HOME": home} | spec.environment
-        with open(self._log_directory / f"{spec.node.name}.log", "ab") as log:
-            self._processes[spec.node.name] = subprocess.Popen(
-                [*launcher, *map(str, spec.command)],
-                cwd=home,
-                env={name: str(value) for name, value in environment.items()},
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                process_group=0,
-            )
+        name = spec.node.name
+        log_path = self._log_directory / f"{name}.log"
+        self._processes[name] = spec.spawn(self._directory / name, log_path)
 
     def _wait_ready(self, spec, timeout_s=math.inf):
         def is_ready():

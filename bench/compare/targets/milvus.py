@@ -42,6 +42,12 @@ def processes(tools, data_directory, cell):
         config["localStorage"]["path"] = str(home / "storage")
         config["rocksmq"]["path"] = str(home / "rocksmq")
         config["log"] |= {"level": "warn", "file": {"rootPath": ""}}
+        if cell.topology == "single":
+            # Milvus's guide advises this size for a node with 16 GB. A cluster keeps the default,
+            # because it needs several segments to balance.
+            config["dataCoord"]["segment"]["maxSize"] = 4096
+            # A stopping query node would wait 30 minutes for another one to take its segments.
+            config["queryNode"]["gracefulStopTimeout"] = 1
         grpc = config["proxy" if "client" in roles else "queryNode"]["port"]
         return ProcessSpec(
             Node(name, roles, f"127.0.0.1:{metrics}", f"127.0.0.1:{grpc}"),
