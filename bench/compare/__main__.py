@@ -22,6 +22,7 @@ import signal
 import sys
 
 from bench.harness import BenchError, K, MissingDependency, dataset
+from bench.harness.reporting import existing_path
 from bench.harness.usage import describe_machine
 from vectron_tools import BUILD_DIR, texmex, vectron_process
 
@@ -39,12 +40,6 @@ _DEFAULT_BINARY = BUILD_DIR / "release" / "vectron"
 
 def _path(text):
     return pathlib.Path(text).resolve()
-
-
-def _existing_path(text):
-    if not os.path.exists(text):
-        raise argparse.ArgumentTypeError(f"{text} does not exist")
-    return _path(text)
 
 
 def _addresses(text):
@@ -115,7 +110,7 @@ def _parse_arguments():
     _add_per_system_option(
         group,
         "--binary",
-        _existing_path,
+        existing_path,
         "PATH",
         "a server binary",
         ("vectron", "weaviate", "qdrant"),
@@ -124,7 +119,7 @@ def _parse_arguments():
         group, "--address", _addresses, "HTTP,GRPC", "a running server's HOST:PORT"
     )
     _add_per_system_option(
-        group, "--chart", _existing_path, "PATH", "a local Helm chart, instead of downloading one"
+        group, "--chart", existing_path, "PATH", "a local Helm chart, instead of downloading one"
     )
     _add_per_system_option(group, "--set", str, "KEY=VALUE", "a Helm value for --kubernetes")
     group.add_argument(

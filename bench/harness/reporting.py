@@ -43,6 +43,13 @@ def at_least(what, value, limit, measured=None):
     return Row(what, measured or f"{value:.2f}", f">= {limit:g}", value >= limit)
 
 
+def existing_path(text):
+    """An argparse type. Returns the absolute path."""
+    if not pathlib.Path(text).exists():
+        raise argparse.ArgumentTypeError(f"{text} does not exist")
+    return pathlib.Path(text).resolve()
+
+
 def make_parser(name, description, **options):
     """Returns a parser with --binary and --out. A benchmark may redefine them."""
     parser = argparse.ArgumentParser(

@@ -10,7 +10,13 @@ import re
 import sys
 
 from bench.harness import MissingDependency
-from bench.harness.reporting import DEFAULT_BINARY, EXPECTED_ERRORS, make_parser, report
+from bench.harness.reporting import (
+    DEFAULT_BINARY,
+    EXPECTED_ERRORS,
+    existing_path,
+    make_parser,
+    report,
+)
 from bench.harness.usage import describe_machine
 
 from . import generate
@@ -98,12 +104,6 @@ def fraction(text):
     if not 0 < float(text) <= 1:
         raise argparse.ArgumentTypeError(f"{text} must be above 0 and at most 1")
     return float(text)
-
-
-def existing_path(text):
-    if not pathlib.Path(text).exists():
-        raise argparse.ArgumentTypeError(f"{text} does not exist")
-    return pathlib.Path(text).resolve()
 
 
 def named_binary(text):

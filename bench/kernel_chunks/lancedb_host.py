@@ -68,7 +68,7 @@ class Host:
         if vector is not None:
             query = query.distance_type("cosine").refine_factor(refine_factor)
         if probes is not None:
-            # It probes further lists only if a filter leaves too few results.
+            # LanceDB decides how many further lists to probe.
             query = query.maximum_nprobes(0).minimum_nprobes(probes)
         if area is not None:
             quoted = area.replace("'", "''")

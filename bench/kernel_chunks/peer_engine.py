@@ -80,7 +80,8 @@ class PeerEngine(Engine):
         self.driver.optimize()
 
     def describe(self):
-        return {key: self.driver.configuration()[key] for key in ("version", "index")}
+        configuration = self.driver.configuration()
+        return {key: configuration[key] for key in ("version", "index")}
 
     def search(self, request):
         return list(self.driver.result_ids(self.driver.search(request, REQUEST_TIMEOUT_S)))

@@ -357,11 +357,10 @@ def _match_recall(engine, searches, recall):
     candidates = []
     for alternative in range(len(engine.efforts(K))):
 
-        @functools.cache
-        def run(ef, alternative=alternative):
-            return _run_searches(engine, searches, **engine.efforts(ef)[alternative])
+        def recall_at(ef, alternative=alternative):
+            return _run_searches(engine, searches, **engine.efforts(ef)[alternative])["recall"]
 
-        ef = measures.smallest_ef(lambda ef: run(ef)["recall"], recall, ef_max=_EF_MAX) or _EF_MAX
+        ef = measures.smallest_ef(recall_at, recall, ef_max=_EF_MAX) or _EF_MAX
         params = engine.efforts(ef)[alternative]
         warm = _run_searches(engine, searches, **params)
         candidates.append((max(0, recall - warm["recall"]), warm["p50_ms"], alternative, params))
