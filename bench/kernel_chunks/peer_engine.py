@@ -6,12 +6,11 @@ import time
 from bench.compare import drivers
 from bench.compare.plan import Cell
 from bench.compare.util import accepts_connections, wait_for
-from bench.harness import BenchError
+from bench.harness import BenchError, rest
 
 from .engine import TIMEOUT_S, Engine
 
 COLLECTION = "Passages"
-REQUEST_TIMEOUT_S = 600
 
 
 class PeerEngine(Engine):
@@ -58,7 +57,7 @@ class PeerEngine(Engine):
     def stop(self):
         if self.is_running():
             self.process.terminate()
-            self.process.wait(REQUEST_TIMEOUT_S)
+            self.process.wait(rest.TIMEOUT_SECONDS)
 
     def check_running(self):
         if not self.is_running():
@@ -70,7 +69,8 @@ class PeerEngine(Engine):
         wait_for(f"{self.name} to start", self.driver.is_cluster_formed)
         self.create()
         self.store_all(
-            passages, lambda batch: self.driver.write(self.encode_points(batch), REQUEST_TIMEOUT_S)
+            passages,
+            lambda batch: self.driver.write(self.encode_points(batch), rest.TIMEOUT_SECONDS),
         )
         self.driver.finish_load()
         wait_for("the index", self.driver.is_indexed, TIMEOUT_S)
@@ -84,4 +84,4 @@ class PeerEngine(Engine):
         return {key: configuration[key] for key in ("version", "index")}
 
     def search(self, request):
-        return list(self.driver.result_ids(self.driver.search(request, REQUEST_TIMEOUT_S)))
+        return list(self.driver.result_ids(self.driver.search(request, rest.TIMEOUT_SECONDS)))

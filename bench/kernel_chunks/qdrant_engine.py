@@ -1,7 +1,5 @@
 """Qdrant. Like Vectron, it is written to over gRPC and searched over REST."""
 
-import time
-
 from qdrant_client import grpc as messages
 from qdrant_client.conversions.conversion import payload_to_grpc
 
@@ -12,7 +10,6 @@ from . import query_api
 from .peer_engine import COLLECTION, PeerEngine
 
 _MODEL = "qdrant/bm25"
-_FLUSH_INTERVAL_S = 5
 # Only the field that searches filter on gets its own links in the graph.
 _PAYLOAD_INDEXES = {
     "path": {"type": "keyword", "enable_hnsw": False},
@@ -52,13 +49,6 @@ class QdrantEngine(PeerEngine):
             vectors["words"].document.CopyFrom(bm25)
             vectors["words"].document.text = payload["text"]
         return request.SerializeToString()
-
-    def optimize(self):
-        """Waits for a flush, which deletes the segments that the indexed ones have replaced.
-
-        If Qdrant is stopped sooner, it scans those segments after its next start.
-        """
-        time.sleep(3 * _FLUSH_INTERVAL_S)
 
     def efforts(self, ef):
         rescored = {"hnsw_ef": ef, "quantization": {"rescore": True, "oversampling": 2}}

@@ -20,7 +20,6 @@ _NAME = "passages"
 _PAYLOAD_INDEXES = {"path": "keyword", "area": "keyword", "line": "integer"}
 # This tokenizer has no stemmer or stop words by default, so its terms are those of data.py.
 _TEXT_INDEX = {"type": "text", "scoring": True, "tokenizer": "word"}
-_REQUEST_TIMEOUT_S = 600
 _RETRIED = (grpc.StatusCode.RESOURCE_EXHAUSTED, grpc.StatusCode.UNAVAILABLE)
 
 
@@ -142,10 +141,10 @@ class VectronEngine(Engine):
     def _call(self, method, request):
         """Retries while the server is overloaded, and raises BenchError for any other failure."""
         call = self._channel.unary_unary(f"/vectron.v1.Vectron/{method}")
-        deadline = time.monotonic() + _REQUEST_TIMEOUT_S
+        deadline = time.monotonic() + rest.TIMEOUT_SECONDS
         while True:
             try:
-                return call(request, timeout=_REQUEST_TIMEOUT_S)
+                return call(request, timeout=rest.TIMEOUT_SECONDS)
             except grpc.RpcError as error:
                 self.check_running()
                 if error.code() not in _RETRIED or time.monotonic() > deadline:

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import math
+import time
 
 from qdrant_client import grpc as messages
 
@@ -79,6 +80,13 @@ class QdrantDriver(Driver):
         because Qdrant never indexes segments below its indexing threshold.
         """
         return all(self._call("GET")["status"] == "green" for _ in self.nodes)
+
+    def optimize(self):
+        """Waits for a flush, which deletes the segments that the indexed ones have replaced.
+
+        If Qdrant is stopped sooner, it scans those segments after its next start.
+        """
+        time.sleep(3 * self._call("GET")["config"]["optimizer_config"]["flush_interval_sec"])
 
     def count(self):
         return self._call("POST", "/points/count", {"exact": True})["count"]
