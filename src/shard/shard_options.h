@@ -20,6 +20,8 @@
 
 namespace vectron::shard {
 
+inline constexpr std::chrono::milliseconds kDefaultUnindexedScanMax{20};
+
 struct ShardOptions {
   ShardId shard;
   std::string dir;  // Owned by the shard. Created if missing; the parent must exist.
@@ -41,7 +43,7 @@ struct ShardOptions {
   uint64_t large_index_bytes = 16 << 20;
 
   // Maximum time a search should spend scanning unindexed vectors. See IndexingBacklog.
-  std::chrono::microseconds unindexed_scan_max{5000};
+  std::chrono::microseconds unindexed_scan_max = kDefaultUnindexedScanMax;
   // Shard::Tick starts a periodic index checkpoint when all of these conditions hold:
   // - The last checkpoint is at least `checkpoint_interval` old.
   // - At least `checkpoint_changed_min` vectors have changed since the last checkpoint.

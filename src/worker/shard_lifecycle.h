@@ -49,7 +49,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     std::string dir;
     int thread_count = 2;
     // Maximum time a search should spend scanning vectors that are not in the graph index yet.
-    std::chrono::microseconds unindexed_scan_max{20'000};
+    std::chrono::microseconds unindexed_scan_max = shard::kDefaultUnindexedScanMax;
     std::chrono::milliseconds retry_delay{2000};  // After a transient failure.
     std::string quarantine_dir = {};  // If empty, the files of failed replicas are deleted.
   };

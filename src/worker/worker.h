@@ -19,6 +19,7 @@
 #include "cluster/worker_api.h"
 #include "consensus/host.h"
 #include "model/limits.h"
+#include "shard/shard_options.h"
 
 namespace vectron::worker {
 
@@ -59,7 +60,7 @@ struct WorkerOptions {
   // Maximum time a search should spend scanning a shard's unindexed vectors. Writes are delayed
   // once the estimated scan time reaches half of this limit, and rejected with OVERLOADED above the
   // limit.
-  std::chrono::microseconds unindexed_scan_max{20'000};
+  std::chrono::microseconds unindexed_scan_max = shard::kDefaultUnindexedScanMax;
   std::chrono::milliseconds write_delay_max{250};
   size_t delayed_write_count_max = 1024;
   size_t delayed_write_bytes_max = 256 << 20;
