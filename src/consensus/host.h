@@ -177,6 +177,8 @@ class Host {
   virtual std::vector<LocalReplica> LocalReplicas() const = 0;
   // Returns true if the log has state for the group, meaning that it was started before.
   virtual bool HasLog(GroupId group) const = 0;
+  // Returns the last entry that was removed from the start of the group's log, or 0.
+  virtual LogIndex TruncatedIndex(GroupId group) const = 0;
 
   // Returns an error once a write to the log has failed for good, or the log was found to be
   // corrupt. The host must then be stopped and opened again, which recovers the log from the disk.

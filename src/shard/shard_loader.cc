@@ -40,6 +40,16 @@ Status LoadDenseIndexes(ShardState& state) {
   return loaded;
 }
 
+Status CheckStoreReachesLog(const std::string& path, LogIndex truncated_index,
+                            const ShardEnvironment& environment) {
+  if (truncated_index == LogIndex()) return OkStatus();
+  VECTRON_ASSIGN_OR_RETURN(const LogIndex applied,
+                           Store::PeekAppliedIndex(path + "/store", environment.resources));
+  if (applied >= truncated_index) return OkStatus();
+  return Corruption(fmt::format("{} is at log index {}, but the Raft log continues only after {}",
+                                path, applied.value(), truncated_index.value()));
+}
+
 int64_t MillisecondsOf(Duration duration) { return duration / std::chrono::milliseconds(1); }
 
 }  // namespace
@@ -51,7 +61,10 @@ void ShardLoader::MakeRoom(uint64_t bytes) const {
 Status ShardLoader::Open(const std::string& path, ShardState::Mode mode) {
   std::optional<SavedSummary> saved = options_.opens_on_demand ? ReadSummary(path) : std::nullopt;
   std::shared_ptr<ShardState> state;
-  if (!saved.has_value() || !saved->is_current) MakeRoom(0);
+  if (!saved.has_value() || !saved->is_current) {
+    VECTRON_RETURN_IF_ERROR(CheckStoreReachesLog(path, options_.truncated_index, environment_));
+    MakeRoom(0);
+  }
   if (!saved.has_value()) {
     VECTRON_ASSIGN_OR_RETURN(state, OpenWithIndexes(path, mode));
     VECTRON_RETURN_IF_ERROR(RemoveSummary(path));
@@ -183,16 +196,17 @@ StatusOr<std::shared_ptr<ShardState>> ShardLoader::Reopen(const std::string& pat
                                                           const ShardSummary& summary) const {
   // The state outlives the request that happens to need it first.
   const BudgetScope unlimited(nullptr);
+  VECTRON_ASSIGN_OR_RETURN(const LogIndex applied,
+                           Store::PeekAppliedIndex(path + "/store", environment_.resources));
+  if (applied != summary.durable) {
+    return MakeError(Reason::kUnavailable,
+                     fmt::format("{} is at log index {}, but was unloaded at {}", path,
+                                 applied.value(), summary.durable.value()));
+  }
   VECTRON_ASSIGN_OR_RETURN(
       auto state, ShardState::Open(path, ShardState::Mode::kReopen, options_, environment_));
   state->RecordHashes(summary.recorded_hashes);
   MutexLock lock(state->apply_mutex);
-  const ReadViewPtr view = state->view();
-  if (view->applied() != summary.durable) {
-    return MakeError(Reason::kUnavailable,
-                     fmt::format("{} is at log index {}, but was unloaded at {}", path,
-                                 view->applied().value(), summary.durable.value()));
-  }
   if (summary.state.applied() != summary.durable)
     VECTRON_RETURN_IF_ERROR(state->SkipTo(summary.state.applied()));
   return state;

@@ -28,6 +28,8 @@ struct ShardOptions {
   // Set if the Raft log shows that the shard already existed. Open then creates nothing and reports
   // missing files as CORRUPTION.
   bool must_exist = false;
+  // The Raft log has no entries up to this one. Open reports a store without it as CORRUPTION.
+  LogIndex truncated_index;
   // The vector fields and hash range of a new shard. Ignored if `dir` already holds a descriptor.
   ShardDescriptor descriptor;
   // Set for a replica that joins an existing group. It starts uninitialized and reads its

@@ -218,6 +218,7 @@ Database::Database(DatabaseOptions options, std::shared_ptr<SharedResources> res
     : options_(std::move(options)),
       resources_(std::move(resources)),
       listener_(std::make_shared<Listener>(options_.dir)),
+      is_read_only_(options_.is_read_only),
       handles_(options_.families.size()),
       may_have_range_deletions_(options_.families.size()) {}
 
@@ -399,6 +400,7 @@ Status Database::FromRocks(const rocksdb::Status& status) const {
 }
 
 Status Database::Write(WriteBatch& batch, Sync sync) {
+  VECTRON_CHECK(!options_.is_read_only);
   if (is_read_only_) return BackgroundError();
   const bool uses_wal = options_.durability == Durability::kWriteAheadLog;
   VECTRON_CHECK(uses_wal || sync == Sync::kNo);

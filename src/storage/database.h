@@ -89,6 +89,9 @@ struct DatabaseOptions {
   bool create_if_missing = true;
   // Opening writes to the disk. If that is full, open for reads only, instead of failing.
   bool allows_read_only = false;
+  // Only for Get and iterators. `families` may then omit the last ones. Unlike an open for writes,
+  // this does not delete the files that the manifest does not list.
+  bool is_read_only = false;
 };
 
 enum class Sync { kNo, kYes };
@@ -238,7 +241,7 @@ class Database {
   Database& operator=(const Database&) = delete;
 
   const std::string& dir() const { return options_.dir; }
-  // If true, BackgroundError() is DISK_FULL until the database is opened again.
+  // If a full disk caused this, BackgroundError() is DISK_FULL until the database is opened again.
   bool is_read_only() const { return is_read_only_; }
 
   // Creates the families deferred by DatabaseOptions::create_families_lazily. A no-op if they

@@ -180,10 +180,13 @@ StatusOr<std::string> SalvageReplica(const cluster::CollectionInfo& collection,
       shard::VerifyShardFiles(dir, options.scratch_dir, resources);
   if (const Status cluster = directories.ReadClusterId(key).status(); !cluster.ok())
     store = cluster;
+  const bool is_log_intact = log != nullptr && !options.is_source_log_damaged;
+  // The files of the missing flushes may still be there.
+  if (store.ok() && is_log_intact && store->applied < consensus::IndexBeforeEntries(log, group))
+    store = Corruption("its store lacks entries that its log no longer has");
   const Status damage = store.status();
   const Reason reason = ReasonOf(damage);
   if (reason == Reason::kDiskFull || reason == Reason::kIncompatibleFormat) return damage;
-  const bool is_log_intact = log != nullptr && !options.is_source_log_damaged;
   if (store.ok() && is_log_intact &&
       consensus::CanResumeFrom(*log, group, replica, store->applied)) {
     return std::string();

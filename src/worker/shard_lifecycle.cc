@@ -349,6 +349,7 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
   // If the Raft log exists, the shard's files must exist too, because they are created before the
   // log. Only a tombstoned replica can have a log without files, and it is never opened.
   options.must_exist = environment_.host->HasLog(GroupOf(key.shard));
+  options.truncated_index = environment_.host->TruncatedIndex(GroupOf(key.shard));
   VECTRON_RETURN_IF_ERROR(CheckLocalState(key, desired, options.must_exist));
   // Creating a shard requires free disk space.
   if (!options.must_exist) {
@@ -587,6 +588,7 @@ Status ShardLifecycle::ApplyRestOfLog(const ReplicaKey& key) const {
   options.shard = key.shard;
   options.dir = directories_.PathOf(key);
   options.is_joining = options.must_exist = true;
+  options.truncated_index = host.TruncatedIndex(id);
   VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<shard::Shard> shard,
                            shard::Shard::Open(options, environment_.shard));
   consensus::GroupOptions group;

@@ -334,6 +334,28 @@ def test_salvage_keeps_intact_points_and_admits_outdated_ones(make_scenario, run
         assert salvage([path], "deleted")[0] >= set(range(2, STORED_COUNT + 1))
 
 
+@pytest.mark.parametrize("stop", ["kill9", "stop"])
+def test_salvage_finds_the_flushes_that_a_manifest_has_lost(make_scenario, run, stop):
+    """To RocksDB, their files look like the remains of a crash."""
+    scenario = make_scenario(1)
+    (node,) = scenario.cluster.nodes
+    scenario.write(node)
+    (manifest,) = files_of_kind(node.data_dir, "store_manifest")
+    size = manifest.stat().st_size
+    scenario.write(node, STORED_COUNT)
+    wait_until(lambda: node.metric("vectron_shard_log_entries") > 0)
+    assert run("backup", "create", "flush", "--url", node.http_url).returncode == 0
+    wait_until(lambda: node.metric("vectron_shard_log_entries") == 0)
+    scenario.write(node)  # Syncs the truncation of the log.
+    getattr(node, stop)()
+    os.truncate(manifest, size)
+
+    assert "the Raft log continues only after" in start_and_verify(node)
+    node.kill9()
+    report = run("admin", "salvage", "--data-dir", node.data_dir, "--accept-data-loss").stdout
+    assert scenario.read(node.start()) == scenario.ids and "LOST" not in report, report
+
+
 def test_salvage_finds_the_identity_of_a_node_with_peers(make_scenario, run):
     scenario = make_scenario(3)
     victim = scenario.cluster.nodes[1]

@@ -34,6 +34,7 @@ class FakeHost : public Host {
 
   std::vector<LocalReplica> LocalReplicas() const override;
   bool HasLog(GroupId group) const override;
+  LogIndex TruncatedIndex(GroupId) const override { return LogIndex(); }
   Status StartGroup(const GroupOptions& options, std::shared_ptr<StateMachine> machine) override;
   Status StopGroup(GroupId group) override;
   Status DestroyGroup(GroupId group) override;

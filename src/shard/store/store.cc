@@ -136,10 +136,29 @@ storage::IterateOptions KeysWithPrefix(std::string prefix, const storage::Snapsh
   return options;
 }
 
+StatusOr<LogIndex> Store::PeekAppliedIndex(const std::string& dir,
+                                           std::shared_ptr<storage::SharedResources> resources) {
+  const Options options{.dir = dir};
+  storage::DatabaseOptions only_meta = DatabaseOptionsOf(options);
+  only_meta.is_read_only = true;
+  only_meta.create_families_lazily = false;
+  only_meta.families.resize(kMeta + 1);
+  VECTRON_ASSIGN_OR_RETURN(const auto store,
+                           OpenDatabase(options, only_meta, std::move(resources)));
+  VECTRON_ASSIGN_OR_RETURN(const StoreState state, store->ReadState());
+  return state.applied();
+}
+
 StatusOr<std::unique_ptr<Store>> Store::Open(const Options& options,
                                              std::shared_ptr<storage::SharedResources> resources) {
+  return OpenDatabase(options, DatabaseOptionsOf(options), std::move(resources));
+}
+
+StatusOr<std::unique_ptr<Store>> Store::OpenDatabase(
+    const Options& options, const storage::DatabaseOptions& database_options,
+    std::shared_ptr<storage::SharedResources> resources) {
   std::unique_ptr<Store> store(new Store());
-  auto database = storage::Database::Open(DatabaseOptionsOf(options), std::move(resources));
+  auto database = storage::Database::Open(database_options, std::move(resources));
   if (absl::IsNotFound(database.status())) {
     return Corruption(std::string(database.status().message()));
   }

@@ -91,6 +91,11 @@ class Store {
     std::shared_ptr<index::PageCache> cache;  // For NumberReader. May be null.
   };
 
+  // Returns the applied index that Open would find. If the manifest has lost its last flushes, Open
+  // deletes their files, which a salvage could read. This does not. Fails like Open.
+  static StatusOr<LogIndex> PeekAppliedIndex(const std::string& dir,
+                                             std::shared_ptr<storage::SharedResources> resources);
+
   // Fails with CORRUPTION, INCOMPATIBLE_FORMAT or UNAVAILABLE. A missing store counts as CORRUPTION
   // unless `create_if_missing` is set.
   static StatusOr<std::unique_ptr<Store>> Open(const Options& options,
@@ -165,6 +170,9 @@ class Store {
 
  private:
   Store() = default;
+  static StatusOr<std::unique_ptr<Store>> OpenDatabase(
+      const Options& options, const storage::DatabaseOptions& database_options,
+      std::shared_ptr<storage::SharedResources> resources);
   Status ReadOrWriteMeta(const Options& options);
   StatusOr<ShardDescriptorPtr> ReadDescriptor() const;
 
