@@ -339,18 +339,18 @@ def test_salvage_finds_the_flushes_that_a_manifest_has_lost(make_scenario, run, 
     """To RocksDB, their files look like the remains of a crash."""
     scenario = make_scenario(1)
     (node,) = scenario.cluster.nodes
-    scenario.write(node)
+    scenario.write(node, 2_000)
     (manifest,) = files_of_kind(node.data_dir, "store_manifest")
     size = manifest.stat().st_size
-    scenario.write(node, STORED_COUNT)
     wait_until(lambda: node.metric("vectron_shard_log_entries") > 0)
     assert run("backup", "create", "flush", "--url", node.http_url).returncode == 0
-    wait_until(lambda: node.metric("vectron_shard_log_entries") == 0)
+    wait_until(lambda: node.metric("vectron_shard_log_entries") == 0, "the truncation")
     scenario.write(node)  # Syncs the truncation of the log.
     getattr(node, stop)()
     os.truncate(manifest, size)
 
-    assert "the Raft log continues only after" in start_and_verify(node)
+    assert start_and_verify(node) is not None
+    assert "the Raft log continues only after" in node.log()
     node.kill9()
     report = run("admin", "salvage", "--data-dir", node.data_dir, "--accept-data-loss").stdout
     assert scenario.read(node.start()) == scenario.ids and "LOST" not in report, report
