@@ -439,8 +439,9 @@ void Http2Session::SubmitStatus(int32_t id, const GrpcStatus& status, bool is_tr
   headers.push_back(Header("grpc-status", code));
   if (!message.empty()) headers.push_back(Header("grpc-message", message));
   if (!details.empty()) headers.push_back(Header("grpc-status-details-bin", details));
+  // Unique ids would fill the HPACK dynamic table, and each would be compared with all of them.
   if (const Http2Stream* stream = Find(id); stream != nullptr && !stream->request_id_.empty())
-    headers.push_back(Header(kRequestIdHeader, stream->request_id_));
+    headers.push_back(Header(kRequestIdHeader, stream->request_id_, NGHTTP2_NV_FLAG_NO_INDEX));
   if (is_trailer) {
     nghttp2_submit_trailer(http_.get(), id, headers.data(), headers.size());
   } else {
