@@ -6,7 +6,7 @@ namespace vectron::index {
 namespace {
 
 size_t CachedBytes(const PagePtr& page) {
-  constexpr size_t kEntryBytes = 160;  // The list node, the hash table's slot and the string.
+  constexpr size_t kEntryBytes = 176;  // The list node, the hash table's slot and the string.
   return kEntryBytes + page->capacity();
 }
 
@@ -30,26 +30,32 @@ uint64_t PageCache::NewOwner() {
 PagePtr PageCache::Find(const Key& key) {
   Partition& partition = PartitionOf(key);
   MutexLock lock(partition.mutex);
-  const auto found = partition.positions.find(key);
-  if (budget_ != nullptr) budget_->RecordUse(*this, found == partition.positions.end());
-  if (found == partition.positions.end()) return nullptr;
-  partition.pages.splice(partition.pages.begin(), partition.pages, found->second);
-  return found->second->second;
+  const auto found = partition.entries.find(key);
+  if (budget_ != nullptr) budget_->RecordUse(*this, found == partition.entries.end());
+  if (found == partition.entries.end()) return nullptr;
+  found->second.is_used = true;
+  return found->second.page;
 }
 
 void PageCache::Insert(const Key& key, PagePtr page) {
   const size_t bytes = CachedBytes(page);
-  if (bytes > partition_bytes_max_) return;
   Partition& partition = PartitionOf(key);
   MutexLock lock(partition.mutex);
   Erase(partition, key);
   const bool may_grow = budget_ == nullptr || budget_->HasRoom(*this);
   const size_t bytes_max = may_grow ? partition_bytes_max_ : partition.bytes;
+  if (bytes > bytes_max) return;
+  while (partition.bytes + bytes > bytes_max) Evict(partition);
   partition.bytes += bytes;
   if (budget_ != nullptr) budget_->OnCached(bytes);
-  partition.pages.emplace_front(key, std::move(page));
-  partition.positions[key] = partition.pages.begin();
-  while (partition.bytes > bytes_max) Erase(partition, partition.pages.back().first);
+  partition.entries[key] = {std::move(page), partition.queue.insert(partition.queue.end(), key)};
+}
+
+size_t PageCache::Evict(Partition& partition) {
+  std::list<Key>& queue = partition.queue;
+  while (std::exchange(partition.entries.at(queue.front()).is_used, false))
+    queue.splice(queue.end(), queue, queue.begin());
+  return Erase(partition, queue.front());
 }
 
 void PageCache::Erase(const Key& key) {
@@ -59,20 +65,20 @@ void PageCache::Erase(const Key& key) {
 }
 
 size_t PageCache::Erase(Partition& partition, Key key) {
-  const auto found = partition.positions.find(key);
-  if (found == partition.positions.end()) return 0;
-  const size_t bytes = CachedBytes(found->second->second);
+  const auto found = partition.entries.find(key);
+  if (found == partition.entries.end()) return 0;
+  const size_t bytes = CachedBytes(found->second.page);
   partition.bytes -= bytes;
   if (budget_ != nullptr) budget_->OnDropped(bytes);
-  partition.pages.erase(found->second);
-  partition.positions.erase(found);
+  partition.queue.erase(found->second.position);
+  partition.entries.erase(found);
   return bytes;
 }
 
 void PageCache::Clear() {
   for (Partition& partition : partitions_) {
     MutexLock lock(partition.mutex);
-    while (!partition.pages.empty()) Erase(partition, partition.pages.back().first);
+    while (!partition.queue.empty()) Evict(partition);
   }
 }
 
@@ -82,8 +88,8 @@ uint64_t PageCache::Release(uint64_t bytes) {
   for (Partition& partition : partitions_) {
     MutexLock lock(partition.mutex);
     for (const uint64_t before = total;
-         !partition.pages.empty() && total - before <= bytes / kPartitionCount;) {
-      total += Erase(partition, partition.pages.back().first);
+         !partition.queue.empty() && total - before <= bytes / kPartitionCount;) {
+      total += Evict(partition);
     }
   }
   // Until the allocator returns them, the pages count as required memory.

@@ -20,8 +20,9 @@ using PagePtr = std::shared_ptr<const std::string>;
 // Whether a read puts what it has read into the cache. A pass over all data should not.
 enum class Caching : uint8_t { kFill, kBypass };
 
-// Keeps the immutable pages of all indexes of a process within one budget, and evicts the least
-// recently used. An evicted page stays valid for those who hold it. Thread-safe.
+// Keeps the immutable pages of all indexes of a process within one budget. It evicts by the CLOCK
+// (second chance) algorithm, so that a hit touches only the hash table. An evicted page stays valid
+// for those who hold it. Thread-safe.
 class PageCache final : public CacheBudget::Cache {
  public:
   // With a `budget`, which must outlive the cache, it also takes no more than that can spare.
@@ -45,11 +46,15 @@ class PageCache final : public CacheBudget::Cache {
   // Few, because one posting list of several megabytes must fit.
   static constexpr size_t kPartitionCount = 8;
 
-  using Pages = std::list<std::pair<Key, PagePtr>>;
+  struct Entry {
+    PagePtr page;
+    std::list<Key>::iterator position;
+    bool is_used = false;  // Since it went to the back of the queue.
+  };
   struct alignas(64) Partition {
     mutable Mutex mutex;
-    Pages pages ABSL_GUARDED_BY(mutex);  // Most recently used first.
-    absl::flat_hash_map<Key, Pages::iterator> positions ABSL_GUARDED_BY(mutex);
+    std::list<Key> queue ABSL_GUARDED_BY(mutex);
+    absl::flat_hash_map<Key, Entry> entries ABSL_GUARDED_BY(mutex);
     size_t bytes ABSL_GUARDED_BY(mutex) = 0;
   };
 
@@ -57,7 +62,8 @@ class PageCache final : public CacheBudget::Cache {
     return partitions_[(key.first + key.second) % kPartitionCount];
   }
 
-  // Returns the bytes freed.
+  // These return the bytes freed. Evict requires a page.
+  size_t Evict(Partition& partition) ABSL_EXCLUSIVE_LOCKS_REQUIRED(partition.mutex);
   size_t Erase(Partition& partition, Key key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(partition.mutex);
 
   const size_t partition_bytes_max_;

@@ -220,6 +220,25 @@ TEST_F(PostingsTest, EveryChangedByteOfAFileIsDetected) {
   }
 }
 
+TEST(PageCacheTest, KeepsUsedPagesWhileOthersPassThrough) {
+  constexpr size_t kBytesMax = 64 << 10;
+  PageCache cache(kBytesMax);
+  const auto page = std::make_shared<const std::string>(1'000, 'x');
+  for (uint64_t i = 0; i < 1'000; ++i) {
+    cache.Insert({0, i}, page);
+    ASSERT_EQ(cache.Find({0, 0}), page) << i;
+    ASSERT_LE(cache.memory_bytes(), kBytesMax);
+  }
+  EXPECT_EQ(cache.Find({0, 1}), nullptr);
+  // A new page finds room even if all others have been used.
+  for (uint64_t i = 0; i < 1'000; ++i) {
+    cache.Insert({1, i}, page);
+    ASSERT_EQ(cache.Find({1, i}), page) << i;
+  }
+  cache.Clear();
+  EXPECT_EQ(cache.memory_bytes(), 0u);
+}
+
 TEST(PostingsFrequencyTest, Bm25FollowsCountAndLength) {
   SegmentBuilder builder(PostingValues::kFrequencies);
   builder.BeginPoint(1);
