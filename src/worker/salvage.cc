@@ -127,18 +127,36 @@ LogIndex StartOf(const cluster::ShardInfo& shard, const consensus::LogStore* log
   return std::max(OriginOf(shard), consensus::IndexBeforeEntries(log, GroupOf(shard.id)));
 }
 
+shard::ShardDescriptor DescriptorOf(const cluster::CollectionInfo& collection,
+                                    const cluster::ShardInfo& shard) {
+  return {collection.config.vectors, shard.range, shard.epoch.version};
+}
+
+// Whether the files in `dir` make a later state than `listed`, which its manifest describes. Those
+// of a flush that a crash interrupted do not, and using them would lose points.
+StatusOr<bool> HasCompleteLaterFlush(const std::string& dir,
+                                     const shard::ShardDescriptor& descriptor,
+                                     const shard::StoreProgress& listed,
+                                     const std::string& scratch_dir,
+                                     const std::shared_ptr<storage::SharedResources>& resources) {
+  VECTRON_RETURN_IF_ERROR(ClearDirectory(scratch_dir));
+  VECTRON_ASSIGN_OR_RETURN(const shard::SalvagedShard store,
+                           shard::SalvageShard(dir, scratch_dir, descriptor, listed, resources));
+  return store.progress.applied > listed.applied && !store.may_be_outdated &&
+         store.point_count == store.original_point_count;
+}
+
 // Builds a store in the scratch directory from the best source: the log, the shards that it is
 // about to replace, or the intact part of `dir`. Describes the result in `text`.
 StatusOr<shard::SalvagedShard> RebuildStore(
     const cluster::CollectionInfo& collection, const cluster::ShardInfo& shard,
     const std::string& dir, const ReplicaSalvageOptions& options,
     const std::shared_ptr<storage::SharedResources>& resources, std::string* text) {
-  const shard::ShardDescriptor descriptor{collection.config.vectors, shard.range,
-                                          shard.epoch.version};
   const auto salvage = [&](const std::string& from,
                            const shard::StoreProgress& initial) -> StatusOr<shard::SalvagedShard> {
     VECTRON_RETURN_IF_ERROR(ClearDirectory(options.scratch_dir));
-    return shard::SalvageShard(from, options.scratch_dir, descriptor, initial, resources);
+    return shard::SalvageShard(from, options.scratch_dir, DescriptorOf(collection, shard), initial,
+                               resources);
   };
   const std::string empty_dir = options.scratch_dir + "/none";
   const GroupId group = GroupOf(shard.id);
@@ -181,9 +199,15 @@ StatusOr<std::string> SalvageReplica(const cluster::CollectionInfo& collection,
   if (const Status cluster = directories.ReadClusterId(key).status(); !cluster.ok())
     store = cluster;
   const bool is_log_intact = log != nullptr && !options.is_source_log_damaged;
-  // The files of the missing flushes may still be there.
-  if (store.ok() && is_log_intact && store->applied < consensus::IndexBeforeEntries(log, group))
-    store = Corruption("its store lacks entries that its log no longer has");
+  if (store.ok() && store->has_unlisted_tables) {
+    bool has_lost_flushes = store->applied < consensus::IndexBeforeEntries(log, group);
+    if (!is_log_intact) {
+      VECTRON_ASSIGN_OR_RETURN(has_lost_flushes,
+                               HasCompleteLaterFlush(dir, DescriptorOf(collection, shard), *store,
+                                                     options.scratch_dir, resources));
+    }
+    if (has_lost_flushes) store = Corruption("its store's manifest has lost its last flushes");
+  }
   const Status damage = store.status();
   const Reason reason = ReasonOf(damage);
   if (reason == Reason::kDiskFull || reason == Reason::kIncompatibleFormat) return damage;

@@ -12,7 +12,15 @@ import shutil
 import uuid
 
 import pytest
-from disk_faults import DAMAGES, FILE_KINDS, FailingDisk, damage_file, files_of_kind, pretend_reboot
+from disk_faults import (
+    DAMAGES,
+    FILE_KINDS,
+    STORE,
+    FailingDisk,
+    damage_file,
+    files_of_kind,
+    pretend_reboot,
+)
 
 from vectron_tools import local_cluster, vectron_process
 from vectron_tools.polling import wait_until
@@ -334,26 +342,36 @@ def test_salvage_keeps_intact_points_and_admits_outdated_ones(make_scenario, run
         assert salvage([path], "deleted")[0] >= set(range(2, STORED_COUNT + 1))
 
 
-@pytest.mark.parametrize("stop", ["kill9", "stop"])
-def test_salvage_finds_the_flushes_that_a_manifest_has_lost(make_scenario, run, stop):
+@pytest.mark.parametrize("other_fault", [None, "crash", "lost log"])
+def test_salvage_finds_the_flushes_that_a_manifest_has_lost(
+    make_scenario, run, tmp_path, other_fault
+):
     """To RocksDB, their files look like the remains of a crash."""
     scenario = make_scenario(1)
     (node,) = scenario.cluster.nodes
-    scenario.write(node, 2_000)
-    (manifest,) = files_of_kind(node.data_dir, "store_manifest")
-    size = manifest.stat().st_size
+    scenario.write(node)
+    node.stop()
+    (store,) = node.data_dir.glob(STORE)
+    shutil.copytree(store, tmp_path / "earlier")
+    scenario.write(node.start(), 2_000)
     wait_until(lambda: node.metric("vectron_shard_log_entries") > 0)
     assert run("backup", "create", "flush", "--url", node.http_url).returncode == 0
     wait_until(lambda: node.metric("vectron_shard_log_entries") == 0, "the truncation")
-    scenario.write(node)  # Syncs the truncation of the log.
-    getattr(node, stop)()
-    os.truncate(manifest, size)
+    request(node, "PUT", "/collections/syncs-the-log", {"vectors": {}})
+    node.kill9() if other_fault == "crash" else node.stop()
+    # The earlier manifest needs its tables, which a compaction may have replaced.
+    files_of_kind(node.data_dir, "store_manifest")[0].unlink()
+    shutil.copytree(tmp_path / "earlier", store, dirs_exist_ok=True)
 
-    assert start_and_verify(node) is not None
-    assert "the Raft log continues only after" in node.log()
-    node.kill9()
+    if other_fault == "lost log":
+        for path in files_of_kind(node.data_dir, "log"):
+            path.unlink()
+    else:
+        assert start_and_verify(node) is not None
+        assert "is at log index" in node.log()
+        node.kill9()
     report = run("admin", "salvage", "--data-dir", node.data_dir, "--accept-data-loss").stdout
-    assert scenario.read(node.start()) == scenario.ids and "LOST" not in report, report
+    assert scenario.read(node.start()) == scenario.ids, report
 
 
 def test_salvage_finds_the_identity_of_a_node_with_peers(make_scenario, run):

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -203,11 +204,20 @@ StatusOr<StoreProgress> VerifyShardFiles(
                            StateDirectory::Open(dir, /*must_exist=*/true));
   const std::string copy = scratch + "/store";
   VECTRON_RETURN_IF_ERROR(CloneReadableFiles(directory.current() + "/store", copy));
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<std::string> names, storage::ListDirectory(copy));
   VECTRON_ASSIGN_OR_RETURN(const std::unique_ptr<Store> store,
                            Store::Open(SalvageStoreOptions(copy, nullptr), resources));
   VECTRON_RETURN_IF_ERROR(storage::VerifyFiles(store->database()));
   VECTRON_ASSIGN_OR_RETURN(const StoreState state, store->ReadState());
-  return StoreProgress{state.applied(), state.resharding.is_filling()};
+  VECTRON_ASSIGN_OR_RETURN(const auto files, store->database().ListFiles());
+  std::set<std::string> listed;
+  for (const storage::StoredFile& file : files)
+    listed.insert(std::filesystem::path(file.path).filename());
+  const auto is_unlisted_table = [&](const std::string& name) {
+    return name.ends_with(".sst") && !listed.contains(name);
+  };
+  return StoreProgress{state.applied(), state.resharding.is_filling(),
+                       std::any_of(names.begin(), names.end(), is_unlisted_table)};
 }
 
 StatusOr<SalvagedShard> SalvageShard(const std::string& dir, const std::string& scratch,

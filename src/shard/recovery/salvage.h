@@ -20,6 +20,8 @@ namespace vectron::shard {
 struct StoreProgress {
   LogIndex applied;
   bool is_filling = false;  // See model/resharding.h.
+  // Tables that the manifest does not list, which may be from a later flush.
+  bool has_unlisted_tables = false;
 };
 
 // Verifies all files that the shard needs.
