@@ -1,8 +1,8 @@
 """Grows a cluster from one node to seven and shrinks it to three, under constant load.
 
-The collection grows to more than a node can hold, a node is killed during a split, and most
-points are then deleted. No request may fail, the history must be linearizable, and every point must
-be intact. The run ends with a plot of latency, shards and nodes over time.
+The collection grows to more than a node can cache, and a node is killed during a split. Most points
+are then deleted, so that the shards merge again. No request may fail, the history must be
+linearizable, and every point must be intact. The run ends with a plot of latency, shards and nodes.
 """
 
 import argparse
@@ -35,9 +35,6 @@ POINT_COUNT = 50_000
 IDS = range(1_000, 1_000 + POINT_COUNT)
 KEPT_IDS = IDS[::20]
 SETTLE_TIMEOUT_S = 600
-# The kept points need about 25 MiB, and adjacent shards merge if together they need less than 18.
-# Depending on the order of the merges, a large shard can remain between two small ones.
-SHARD_COUNT_FINAL_MAX = 3
 assert 4 * BULK_SIZE * POINT_COUNT > MEMORY_FULL_BYTES
 
 Sample = collections.namedtuple("Sample", "time_s shard_count node_count point_count")
@@ -95,24 +92,19 @@ class Run:
         assert self._has_killed, "no split was seen"
         self._settle()
         self._check_points(IDS)
+        assert self.samples[-1].shard_count > 1, "no split has finished"
 
     def _shrink(self):
         self._log("delete 95%")
         for ids in batches([i for i in IDS if i not in KEPT_IDS]):
             self._node.call("POST", f"{PATH}/points/delete", {"points": ids})
-        wait_until(
-            lambda: self.samples[-1].shard_count <= SHARD_COUNT_FINAL_MAX,
-            "merges",
-            SETTLE_TIMEOUT_S,
-            1,
-        )
-        self._settle()
         self._log("remove nodes")
         for worker in self._node.admin("status")["workers"][NODE_COUNT_FINAL:]:
             node = self._cluster.node_of(worker["node_id"])
             self._node.client("admin", "drain", node=worker["node_id"])
             assert node.stop() == 0
             self._node.client("admin", "remove-worker", node=worker["node_id"])
+        wait_until(lambda: self.samples[-1].shard_count == 1, "merges", SETTLE_TIMEOUT_S, 1)
         self._settle()
         self._check_points(KEPT_IDS)
         self._cluster.check_replicas()
