@@ -17,7 +17,7 @@ std::string VerdictOn(std::string_view voters, std::string_view read_replicas = 
   testing::ReportedShard shard(std::vector(voters.size(), cluster::ReplicaState::kMember),
                                read_replicas.size());
   uint64_t number = 0;
-  for (const char copy : std::string(voters).append(read_replicas)) {
+  for (const char copy : std::string(voters) + std::string(read_replicas)) {
     cluster::ReplicaReport report;
     report.hashes = {{LogIndex(copy == '<' ? 6 : 7), uint64_t(copy == '!' ? 'a' : copy)}};
     report.has_failed_verification = copy == '!';
