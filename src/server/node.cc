@@ -231,6 +231,7 @@ StatusOr<std::unique_ptr<Node>> Node::Listen(Runtime* runtime, const ServeConfig
                                                           node->identity_.cluster_version);
     if (!supported.ok()) return Annotate(supported, dir->path());
     VECTRON_RETURN_IF_ERROR(ResolveAddressChange(config, &node->identity_));
+    node->map_file_ = std::make_unique<CachedMapFile>(dir->path());
   }
   VECTRON_RETURN_IF_ERROR(node->OpenBackups());
   VECTRON_RETURN_IF_ERROR(node->ListenAll());
@@ -302,12 +303,12 @@ Status Node::CheckStillMember() {
   if (identity_.placement_replica == ReplicaId()) return OkStatus();
   network_->channels()->SetClusterId(identity_.cluster_id);
   return CheckRemovalAndSaveMap(
-      FetchNewestMap(identity_, LoadCachedMap(dir_->path()), network_->channels()));
+      FetchNewestMap(identity_, map_file_->initial(), network_->channels()));
 }
 
 Status Node::CheckRemovalAndSaveMap(const cluster::ClusterMapPtr& map) {
   Status status = CheckNotRemoved(identity_, map);
-  if (!status.ok()) SaveCachedMap(dir_->path(), map).IgnoreError();
+  if (!status.ok()) map_file_->Save(map);
   return status;
 }
 
@@ -377,7 +378,6 @@ Status Node::Open() {
   }
   time_file_ = std::make_unique<TimeFile>(dir_->path(), runtime_, BootId());
   VECTRON_ASSIGN_OR_RETURN(generation_, GenerationFile::Open(dir_->path(), runtime_));
-  cached_map_ = LoadCachedMap(dir_->path());
   local_status_ = std::make_unique<LocalStatus>(identity_.node, runtime_, host_.get());
   VECTRON_RETURN_IF_ERROR(
       MaybeRecoverPlacement(config_, MemberOptionsOf(config_, *dir_, file_budget_).placement,
@@ -430,26 +430,28 @@ Status Node::Open() {
            .memory = &memory_,
            .cache_budget = &cache_budget_,
            .find_peer = [this](NodeId node) { return network_->workers()->Find(node); },
-           .saved_time_revision = [this] { return time_file_->saved_revision(); }}));
+           .saved_time_revision = [this] { return time_file_->saved_revision(); },
+           .save_map = [this](const cluster::ClusterMapPtr& map) { SaveMap(map); }}));
   if (network_->server() != nullptr) network_->server()->worker().Attach(worker_.get());
   return OkStatus();
 }
 
 void Node::MaybeResumeFromCachedMap() {
+  const cluster::ClusterMapPtr& cached = map_file_->initial();
   const bool has_reached_placement_driver =
       local_status_->Map() != nullptr || worker_->MembershipStatus().ok();
-  if (has_reached_placement_driver || cached_map_ == nullptr ||
-      cached_map_->cluster_id != OriginalClusterId(identity_.cluster_id) ||
+  if (has_reached_placement_driver || cached == nullptr ||
+      cached->cluster_id != OriginalClusterId(identity_.cluster_id) ||
       runtime_->Now() < opened_at_ + kCachedMapFallbackDelay) {
     return;
   }
   VECTRON_LOG_WARN(
       "the placement driver is unreachable: starting shards from the cached cluster map, "
       "version {}",
-      cached_map_->version);
-  local_status_->OnClusterMapChange(cached_map_);
-  network_->placement()->SetFallbackMap(cached_map_);
-  worker_->ServeFromCachedMap(cached_map_);
+      cached->version);
+  local_status_->OnClusterMapChange(cached);
+  network_->placement()->SetFallbackMap(cached);
+  worker_->ServeFromCachedMap(cached);
 }
 
 Status Node::FetchFirstMap() {
@@ -475,7 +477,8 @@ Status Node::CheckClusterVersion(const cluster::ClusterMapPtr& map) {
 void Node::RequireAuthIfKeysExist() {
   if (access_->requires_credentials()) return;
   if (IsLoopback(config_.http_listen.host) && IsLoopback(config_.grpc_listen.host)) return;
-  for (const auto& map : {network_->placement()->Map(), local_status_->Map(), cached_map_}) {
+  const cluster::ClusterMapPtr cached = is_stateless_ ? nullptr : map_file_->initial();
+  for (const auto& map : {network_->placement()->Map(), local_status_->Map(), cached}) {
     if (map == nullptr || map->api_keys.empty()) continue;
     VECTRON_LOG_WARN(
         "the cluster has named API keys, but this node has no --api-key: it now accepts only "
@@ -484,18 +487,9 @@ void Node::RequireAuthIfKeysExist() {
   }
 }
 
-// On a single node, the saved map is the second copy of the catalog that a salvage needs.
-void Node::SaveMap() {
-  const cluster::ClusterMapPtr map = local_status_->Map();
-  if (map == nullptr || (cached_map_ != nullptr && map->version == cached_map_->version)) return;
+void Node::SaveMap(const cluster::ClusterMapPtr& map) {
   // A removed node keeps the map that has its shards, so that they can still be salvaged.
-  if (!CheckNotRemoved(identity_, map).ok()) return;
-  const Status saved = SaveCachedMap(dir_->path(), map);
-  if (saved.ok()) {
-    cached_map_ = map;
-  } else {
-    VECTRON_LOG_WARN("failed to save the cached cluster map: {}", saved.ToString());
-  }
+  if (map != nullptr && CheckNotRemoved(identity_, map).ok()) map_file_->Save(map);
 }
 
 Status Node::RunMaintenance() {
@@ -517,7 +511,7 @@ Status Node::RunMaintenance() {
     // Raft group with one that excludes this node (ADR 64). Check the other nodes' cluster maps.
     VECTRON_RETURN_IF_ERROR(CheckRemovalAndSaveMap(network_->map_exchange()->Poll()));
   }
-  SaveMap();
+  SaveMap(map);
   placement_failed_gauge_.Set(placement_->Failure().has_value() ? 1 : 0);
   if (const auto entries = storage::Quarantine(dir_->quarantine_path()).List(); entries.ok()) {
     quarantine_gauge_.Set(static_cast<double>(entries->size()));
@@ -779,7 +773,7 @@ void Node::Stop(std::chrono::milliseconds grace) {
   if (worker_ != nullptr) {
     worker_->Stop(deadline);
     time_file_->Save(worker_->Time());
-    SaveMap();
+    SaveMap(local_status_->Map());
   }
   if (placement_ != nullptr) placement_->Stop();
   if (host_ != nullptr) host_->Stop();

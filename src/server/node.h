@@ -51,6 +51,7 @@ class HttpEmbedder;
 
 namespace vectron::server {
 
+class CachedMapFile;
 class ClusterJoiner;
 class GenerationFile;
 class LocalStatus;
@@ -160,7 +161,7 @@ class Node {
   Status OpenHost();
   StatusOr<cluster::ClusterMapPtr> FetchMap();
   // Saves the cluster map to the data directory if it has changed.
-  void SaveMap();
+  void SaveMap(const cluster::ClusterMapPtr& map);  // Thread-safe. `map` may be null.
   cluster::WorkerApi* FindWorker(NodeId node);
   cluster::NodeInfo Self() const;
   // Exports the cluster version of `map` as a metric, and checks that this node supports that
@@ -210,7 +211,7 @@ class Node {
   std::unique_ptr<ClusterJoiner> joiner_;
   std::unique_ptr<TimeFile> time_file_;
   std::unique_ptr<GenerationFile> generation_;
-  cluster::ClusterMapPtr cached_map_;  // the map saved on disk, or null
+  std::unique_ptr<CachedMapFile> map_file_;  // null if the node is stateless
   TimePoint opened_at_;
   TimePoint next_discovery_;
   Status log_damage_;        // why the log could not be opened

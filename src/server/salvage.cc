@@ -200,6 +200,17 @@ class Salvager {
     return OkStatus();
   }
 
+  void ReportStrayReplicas(const cluster::ClusterMap& map) {
+    const worker::ReplicaDirectories directories(dir_.shards_path());
+    const auto on_disk = directories.List().value_or(std::vector<worker::ReplicaKey>());
+    for (const worker::ReplicaKey& key : FindStrayReplicas(map, on_disk)) {
+      report_.lines.push_back(fmt::format(
+          "shard {0}: is not in that map, and will not be served; to read its stored points, run "
+          "`vectron export recovered-{0} OUTPUT --data-dir {1}`",
+          key.shard.value(), directories.PathOf(key)));
+    }
+  }
+
   StatusOr<std::vector<StrayReplica>> DescribeReplicas(
       const std::vector<worker::ReplicaKey>& keys) {
     std::vector<StrayReplica> strays;
@@ -264,6 +275,7 @@ class Salvager {
         catalog.map->version, catalog.map->collections.size(),
         options_.abandon_peers ? "; all other nodes are removed, and what only they have is LOST"
                                : ""));
+    if (!options_.abandon_peers) ReportStrayReplicas(*catalog.map);
     if (!options_.accept_data_loss) return catalog.map;
     VECTRON_RETURN_IF_ERROR(SaveCachedMap(dir_.path(), catalog.map));
     VECTRON_RETURN_IF_ERROR(quarantine_.Keep(dir_.placement_path(), Corruption("it was salvaged")));

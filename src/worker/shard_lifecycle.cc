@@ -83,7 +83,7 @@ Status ShardLifecycle::Scan() {
 
 void ShardLifecycle::Apply(const cluster::ClusterMapPtr& map) {
   MutexLock lock(mutex_);
-  if (stopping_ || map->version <= map_version_) return;
+  if (stopping_ || (map_ != nullptr && map->version <= map_->version)) return;
   for (auto& [key, entry] : entries_) {
     entry.desired.reset();
     entry.recovered_id = ReplicaId();
@@ -91,14 +91,14 @@ void ShardLifecycle::Apply(const cluster::ClusterMapPtr& map) {
     entry.is_shard_in_map = false;
   }
   LoadDesiredState(*map);
-  map_version_ = map->version;
+  map_ = map;
   cluster_id_ = map->cluster_id;
   AdvanceRange(entries_.begin(), entries_.end());
 }
 
 void ShardLifecycle::ServeFromCachedMap(const cluster::ClusterMapPtr& map) {
   MutexLock lock(mutex_);
-  if (stopping_ || map_version_ != 0 || has_loaded_cached_map_) return;
+  if (stopping_ || map_ != nullptr || has_loaded_cached_map_) return;
   LoadDesiredState(*map);
   tombstones_.clear();
   has_loaded_cached_map_ = true;
@@ -226,7 +226,7 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
   if (entry->is_tombstoned) {
     if (entry->state == State::kServing) RemoveFromTable(key);
     entry->state = State::kDestroying;
-    Submit([this, key] { Destroy(key); });
+    SubmitAfterSavingMap([this, key] { Destroy(key); });
     return;
   }
   // In unsafe recovery, a surviving replica's data is taken over by a replica with a new id,
@@ -234,7 +234,7 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
   if (entry->recovered_id != ReplicaId()) {
     if (entry->state == State::kServing) RemoveFromTable(key);
     entry->state = State::kConverting;
-    Submit([this, key, recovered_id = entry->recovered_id] {
+    SubmitAfterSavingMap([this, key, recovered_id = entry->recovered_id] {
       ConvertToRecoveredReplica(key, recovered_id);
     });
     return;
@@ -263,7 +263,7 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
   if (entry->state == State::kIdle && is_needed && !HasOtherReplicaOfShard(key)) {
     entry->state = State::kOpening;
     entry->exists = true;
-    Submit([this, key, desired = *entry->desired] { Open(key, desired); });
+    SubmitAfterSavingMap([this, key, desired = *entry->desired] { Open(key, desired); });
   }
 }
 
@@ -278,6 +278,13 @@ void ShardLifecycle::Submit(std::function<void()> task) {
   // TrySubmit fails only after the pool has stopped, when the task is no longer needed.
   if (!pool_.TrySubmit(std::move(task)))
     VECTRON_LOG_DEBUG("worker: dropped a task submitted after shutdown");
+}
+
+void ShardLifecycle::SubmitAfterSavingMap(std::function<void()> task) {
+  Submit([this, map = map_, task = std::move(task)] {
+    if (map != nullptr && environment_.save_map) environment_.save_map(map);
+    task();
+  });
 }
 
 void ShardLifecycle::ScheduleAfter(Duration delay, std::function<void(ShardLifecycle*)> task) {
@@ -683,7 +690,7 @@ std::string ShardLifecycle::cluster_id() const {
 
 uint64_t ShardLifecycle::map_version() const {
   MutexLock lock(mutex_);
-  return map_version_;
+  return map_ == nullptr ? 0 : map_->version;
 }
 
 Status ShardLifecycle::NotServingError(ShardId shard) const {
@@ -696,7 +703,7 @@ Status ShardLifecycle::NotServingError(ShardId shard) const {
   }
   if (entry == nullptr) {
     // Before the first map, the shard's location is unknown, so return a retryable error.
-    if (map_version_ == 0) {
+    if (map_ == nullptr) {
       return RecoveringError("the worker has not seen the cluster map yet");
     }
     return MakeError(Reason::kShardNotFound,
@@ -717,7 +724,7 @@ Status ShardLifecycle::StartupComplete() const { return CheckAllServing(/*ignore
 
 Status ShardLifecycle::CheckAllServing(bool ignore_blocked) const {
   MutexLock lock(mutex_);
-  if (map_version_ == 0 && !has_loaded_cached_map_) {
+  if (map_ == nullptr && !has_loaded_cached_map_) {
     return MakeError(Reason::kUnavailable, "the worker has not seen the cluster map yet");
   }
   for (const auto& [key, entry] : entries_) {

@@ -60,6 +60,8 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     shard::ShardEnvironment shard;
     // Returns an error if the disk has no space for new data.
     std::function<Status()> check_disk_space = [] { return OkStatus(); };
+    std::function<void(const cluster::ClusterMapPtr&)> save_map =
+        nullptr;  // See WorkerEnvironment.
   };
 
   ShardLifecycle(Options options, const Environment& environment);
@@ -190,6 +192,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void RemoveFromTable(const ReplicaKey& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Submit(std::function<void()> task);
+  void SubmitAfterSavingMap(std::function<void()> task) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Runs `task` after `delay`, unless this object has been destroyed.
   void ScheduleAfter(Duration delay, std::function<void(ShardLifecycle*)> task);
   void RetryLater(const ReplicaKey& key, Duration delay);
@@ -227,7 +230,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   std::atomic<ClusterVersion> cluster_version_{kClusterVersionMin};
   mutable Mutex mutex_;
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
-  uint64_t map_version_ ABSL_GUARDED_BY(mutex_) = 0;
+  cluster::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);  // Null until the first Apply.
   bool has_loaded_cached_map_ ABSL_GUARDED_BY(mutex_) = false;
   std::string cluster_id_ ABSL_GUARDED_BY(mutex_);  // From the cluster map.
   std::vector<cluster::Tombstone> tombstones_

@@ -229,7 +229,8 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
           {environment.runtime, resources_, &background_, &foreground_, environment.memory, pages_,
            environment.cache_budget, &loads_,
            [this](uint64_t bytes) { unloader_->MakeRoom(bytes); }, ivf_pages_},
-          [this] { return admission_->CheckDiskSpace(DiskSpaceUse::kAddData); }});
+          [this] { return admission_->CheckDiskSpace(DiskSpaceUse::kAddData); },
+          environment.save_map});
   link_ = std::make_shared<ClusterLink>(
       ClusterLink::Options{IdentityOf(options), options.heartbeat_interval, options.poll_interval},
       ClusterLink::Environment{

@@ -118,6 +118,9 @@ struct WorkerEnvironment {
   std::function<cluster::WorkerApi*(NodeId)> find_peer = nullptr;
   // Returns the revision of the Worker::Time that is on disk. May be null, and must not block.
   std::function<uint64_t()> saved_time_revision = nullptr;
+  // Called with the current map before a replica is opened or destroyed, so that the map on disk
+  // says which files have the points. May be null, and may block.
+  std::function<void(const cluster::ClusterMapPtr&)> save_map = nullptr;
 };
 
 // Hosts shards. Runs the replicas that the cluster map assigns to this node, serves their reads and

@@ -114,6 +114,36 @@ def test_shards_of_a_split_are_salvaged(make_cluster, salvage, tmp_path):
     assert not found and "an unknown number are LOST" in report
 
 
+def test_salvage_finds_the_shards_of_a_split_that_only_the_lost_log_had(make_cluster, salvage):
+    (node,) = make_cluster(1).nodes
+    create(node, shard_number=1)
+    write(node)
+    (source,) = node.data_dir.glob("shards/shard-*")
+    node.call("PUT", f"{PATH}/reshard", {"shard_number": 2})
+    wait_until(lambda: not source.exists(), "the deletion of the source", interval_s=0.005)
+    node.kill9()
+    shutil.rmtree(node.data_dir / "raft")
+    assert salvage(node).returncode == 0
+    assert read(node.start()) == set(range(POINT_COUNT))
+
+
+def test_salvage_names_the_shards_that_its_map_lacks(
+    make_cluster, salvage, binary, tmp_path, monkeypatch
+):
+    (node,) = make_cluster(1).nodes
+    node.stop()
+    old_map = (node.data_dir / "map").read_bytes()
+    create(node.start(), shard_number=1)
+    write(node)
+    node.stop()
+    for name in ("raft", "placement"):
+        shutil.rmtree(node.data_dir / name)
+    (node.data_dir / "map").write_bytes(old_map)
+    (replica,) = re.findall(r"`vectron export .* --data-dir (.+)`", salvage(node).stdout)
+    monkeypatch.setenv("VECTRON_BINARY", str(binary))
+    assert export(tmp_path / "export", "--data-dir", replica) == set(range(POINT_COUNT))
+
+
 def test_entries_after_a_lost_batch_of_a_split_are_salvaged(make_cluster, salvage):
     (node,) = make_cluster(1).nodes
     create(node, shard_number=2)

@@ -1,5 +1,7 @@
 #include "server/membership/cached_map.h"
 
+#include <utility>
+
 #include "base/atomic_file.h"
 #include "base/logging.h"
 #include "cluster/peer/convert_placement.h"
@@ -33,6 +35,22 @@ cluster::ClusterMapPtr LoadCachedMap(const std::string& dir) {
 Status SaveCachedMap(const std::string& dir, const cluster::ClusterMapPtr& map) {
   return WriteFileAtomically(CachedMapPath(dir), WrapWithChecksum(kCachedMapMagic, kCachedMapFormat,
                                                                   cluster::Encode(map)));
+}
+
+CachedMapFile::CachedMapFile(std::string dir)
+    : dir_(std::move(dir)), initial_(LoadCachedMap(dir_)) {}
+
+void CachedMapFile::Save(const cluster::ClusterMapPtr& map) {
+  MutexLock lock(mutex_);
+  if (map->version <= saved_version_) return;
+  const bool is_on_disk =
+      saved_version_ == 0 && initial_ != nullptr && initial_->version == map->version;
+  const Status saved = is_on_disk ? OkStatus() : SaveCachedMap(dir_, map);
+  if (saved.ok()) {
+    saved_version_ = map->version;
+  } else {
+    VECTRON_LOG_WARN("failed to save the cached cluster map: {}", saved.ToString());
+  }
 }
 
 }  // namespace vectron::server
