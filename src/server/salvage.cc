@@ -166,7 +166,7 @@ class Salvager {
                                     LogOf(kPlacementGroup), cached_map_);
   }
 
-  // If the node has stray replicas, makes cached_map_ the newest map, and one that has them.
+  // If the node has stray replicas or no map, makes cached_map_ the newest map, and one with them.
   Status CompleteCachedMap() {
     const Identity stored = LoadIdentity(dir_.path()).value_or(Identity());
     // Such a map may no longer have this node's shards.
@@ -189,7 +189,7 @@ class Salvager {
       self = map.nodes.front().node;
     }
     VECTRON_ASSIGN_OR_RETURN(const auto strays, DescribeReplicas(FindStrayReplicas(map, on_disk)));
-    if (strays.empty()) return OkStatus();
+    if (strays.empty() && newest.ok()) return OkStatus();
     for (const std::string& name : AdoptStrayReplicas(strays, self, &map)) {
       ReportRepair(fmt::format(
           "collection '{}': is made from shards that no catalog lists; their collection's name, "

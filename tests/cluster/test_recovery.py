@@ -144,6 +144,19 @@ def test_salvage_names_the_shards_that_its_map_lacks(
     assert export(tmp_path / "export", "--data-dir", replica) == set(range(POINT_COUNT))
 
 
+def test_salvage_without_a_catalog_says_why_it_cannot_use_a_shard(make_cluster, salvage):
+    (node,) = make_cluster(1).nodes
+    create(node, shard_number=1)
+    node.stop()
+    for pattern in ("raft", "placement", "shards/*/state-*"):
+        for path in node.data_dir.glob(pattern):
+            shutil.rmtree(path)
+    (node.data_dir / "map").unlink()
+    assert "--abandon-peers" in salvage(node).stderr
+    assert "its descriptor is lost" in salvage(node, "--abandon-peers").stdout
+    assert node.start().call("GET", "/collections")["collections"] == []
+
+
 def test_entries_after_a_lost_batch_of_a_split_are_salvaged(make_cluster, salvage):
     (node,) = make_cluster(1).nodes
     create(node, shard_number=2)

@@ -395,7 +395,9 @@ def _export(cluster, points, source):
     if replica := re.search(r"shard-\d+-r\d+$", source.name):
         shutil.copytree(source, data / "shards" / replica[0])
         shutil.copy(source.parents[1] / "FORMAT", data)
-        (data / "raft").mkdir()
+        if (log := data / "shards" / replica[0] / "raft").exists():
+            log.rename(data / "raft")
+        (data / "raft").mkdir(exist_ok=True)
     else:
         ignored = shutil.ignore_patterns("ballast-*")
         shutil.copytree(source, data, ignore=ignored, dirs_exist_ok=True)
