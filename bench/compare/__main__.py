@@ -96,7 +96,11 @@ def _parse_arguments():
         group, "--loads", plan.LOADS, plan.LOADS, "ingestion workloads, as clients x batch size"
     )
     _add_list_option(
-        group, "--quantize", ("weaviate", "qdrant"), [], "systems to run with 8-bit quantization"
+        group,
+        "--quantize",
+        ("weaviate", "qdrant"),
+        ["qdrant"],
+        "systems to run with 8-bit quantization (default: qdrant)",
     )
 
     group = parser.add_argument_group("scale")

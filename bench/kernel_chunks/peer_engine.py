@@ -77,6 +77,7 @@ class PeerEngine(Engine):
         wait_for(f"{passages.rows} points", lambda: self.driver.count() == passages.rows)
 
     def optimize(self):
+        self.driver.wait_for_cleanup()
         self.driver.optimize()
 
     def describe(self):

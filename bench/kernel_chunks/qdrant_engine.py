@@ -3,7 +3,7 @@
 from qdrant_client import grpc as messages
 from qdrant_client.conversions.conversion import payload_to_grpc
 
-from bench.compare.drivers.qdrant import QdrantDriver
+from bench.compare.drivers.qdrant import RESCORING, QdrantDriver
 from bench.compare.targets import launchers
 
 from . import query_api
@@ -51,7 +51,7 @@ class QdrantEngine(PeerEngine):
         return request.SerializeToString()
 
     def efforts(self, ef):
-        rescored = {"hnsw_ef": ef, "quantization": {"rescore": True, "oversampling": 2}}
+        rescored = {"hnsw_ef": ef, "quantization": RESCORING}
         return [
             rescored,
             rescored | {"acorn": {"enable": True}},

@@ -142,6 +142,9 @@ class Driver(abc.ABC):
     def is_indexed(self):
         """Returns whether all replicas have finished indexing and can be searched."""
 
+    def wait_for_cleanup(self):
+        """Waits until the files that indexing has replaced are deleted. It is not timed."""
+
     def optimize(self):
         """Completes background work that would disturb searches. It is not timed."""
 

@@ -17,6 +17,8 @@ from . import ADMIN_TIMEOUT_S, Driver
 # uses small ones, because inserting a sparse vector gets slower as its segment grows. Sizes are in kB.
 _WHILE_LOADING = {"indexing_threshold": 0, "max_segment_size": 50_000}
 _LOADED = {"indexing_threshold": 10_000, "max_segment_size": 5_000_000, "default_segment_number": 2}
+# Without oversampling, a search of SIFT vectors' codes stays near a recall of 0.96 at a high ef.
+RESCORING = {"rescore": True, "oversampling": 2}
 
 
 class QdrantDriver(Driver):
@@ -81,7 +83,7 @@ class QdrantDriver(Driver):
         """
         return all(self._call("GET")["status"] == "green" for _ in self.nodes)
 
-    def optimize(self):
+    def wait_for_cleanup(self):
         """Waits for a flush, which deletes the segments that the indexed ones have replaced.
 
         If Qdrant is stopped sooner, it scans those segments after its next start.
@@ -94,7 +96,7 @@ class QdrantDriver(Driver):
     def encode_search(self, vector):
         parameters = {"hnsw_ef": self.ef} if self.ef else {}
         if self.options.quantized:
-            parameters["quantization"] = {"rescore": True}
+            parameters["quantization"] = RESCORING
         return messages.QueryPoints(
             collection_name=self.collection,
             query={"nearest": {"dense": {"data": vector.tolist()}}},

@@ -43,6 +43,7 @@ def measure(deployment, driver, data, cell):
         wait_for("the index", driver.is_indexed, math.inf)
         indexed = time.monotonic()
     wait_for(f"a count of {cell.size} vectors", lambda: driver.count() == cell.size, 60)
+    driver.wait_for_cleanup()
     started = min(sample.scheduled for sample in samples)
     return {
         "acknowledged_s": max(sample.finished for sample in samples) - started,
