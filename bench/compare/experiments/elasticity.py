@@ -1,15 +1,18 @@
 """Experiment 4: what it takes and what it costs to grow a cluster under load."""
 
+import functools
 import math
 import time
 
 from bench.harness.load import Load, check, summarize
 
+from ..drivers import ADMIN_TIMEOUT_S
 from ..util import wait_for
 from .faults import REQUEST_TIMEOUT_S, Workload, outcomes
 
 KINDS = ("write", "search", "read")
 _SEARCH_CLIENTS = 8
+_SEARCHES_MAX = 2_000
 
 
 def _move_replicas(driver, node_count):
@@ -44,7 +47,9 @@ def _load_share(deployment, driver, workload, new_nodes, search_count):
     wait_for("the index", driver.is_indexed, math.inf)
     groups = (new_nodes, deployment.nodes("data"))
     before = [deployment.cpu_seconds(nodes) for nodes in groups]
-    check(Load(workload.search, _SEARCH_CLIENTS, search_count).run())
+    # These searches saturate the machine, so a slow one says nothing about availability.
+    search = functools.partial(workload.search, timeout_s=ADMIN_TIMEOUT_S)
+    check(Load(search, _SEARCH_CLIENTS, min(search_count, _SEARCHES_MAX)).run())
     new_s, all_s = (deployment.cpu_seconds(nodes) - s for nodes, s in zip(groups, before))
     return new_s / all_s
 

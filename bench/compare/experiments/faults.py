@@ -87,9 +87,9 @@ class Workload:
         self._driver.write(self._driver.encode_write(first, vectors), REQUEST_TIMEOUT_S)
         self.acknowledged.extend(ids)
 
-    def search(self, index):
+    def search(self, index, timeout_s=REQUEST_TIMEOUT_S):
         query = self._data.queries[index % len(self._data.queries)]
-        response = self._driver.search(self._driver.encode_search(query), REQUEST_TIMEOUT_S)
+        response = self._driver.search(self._driver.encode_search(query), timeout_s)
         if len(self._driver.result_ids(response)) < K:
             raise RequestError(f"fewer than {K} results")
 
