@@ -15,7 +15,7 @@ from bench.harness import BenchError
 
 FORMAT = 1
 # Settings that the report states once for all cells, so merged runs must agree on them.
-_SHARED_SETTINGS = ("data", "target", "machine", "external", "quantized", "helm_values")
+_SHARED_SETTINGS = ("data", "target", "machine", "external", "helm_values")
 
 
 def read(path):

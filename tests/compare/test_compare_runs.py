@@ -48,6 +48,10 @@ def write_script(path, command):
     return path
 
 
+def tables_in(markdown):
+    return [paragraph for paragraph in markdown.split("\n\n") if paragraph.startswith("|")]
+
+
 @pytest.fixture(scope="module")
 def finished_run(binary, tmp_path_factory):
     out = tmp_path_factory.mktemp("compare")
@@ -112,9 +116,22 @@ def test_summary_has_both_topologies_and_only_the_dates_of_its_rows(finished_run
     other_load = document["cells"]["ingestion-vectron-cluster-100-8x1000"] | {"clients": 1}
     document["cells"]["other"] = other_load | {"run": {"date": "1999-01-01", "commit": None}}
     summary = report.sections.summary(document)
-    assert "Searches/s at 95% recall, one node (200 vectors)" in summary
-    assert "Searches/s at 95% recall, three nodes (100 vectors)" in summary
+    single, cluster = tables_in(summary)
+    assert single.startswith("| 200 vectors |") and "recall, one node" in single
+    assert cluster.startswith("| 100 vectors |") and "recall, three nodes" in cluster
     assert f"Measured on {document['date']}" in summary and "1999" not in summary
+
+
+def test_summary_names_the_version_and_settings_of_merged_runs(finished_run):
+    document = copy.deepcopy(finished_run[1])
+    for cell in document["cells"].values():
+        if (cell["topology"], cell["status"]) == ("single", "ok"):
+            cell["configuration"] |= {"version": "0.9", "index": "an old index"}
+    summary = report.sections.summary(document)
+    newer, older = tables_in(summary)
+    assert newer.startswith("| 100 vectors, Vectron ") and "one node" not in newer
+    assert older.startswith("| 200 vectors, Vectron 0.9 |") and "three nodes" not in older
+    assert "Vectron 0.9: an old index" in summary and "HNSW" in summary
 
 
 def test_summary_counts_the_disrupted_time_of_the_worst_data_requests(finished_run):
@@ -123,9 +140,7 @@ def test_summary_counts_the_disrupted_time_of_the_worst_data_requests(finished_r
     for cell in report.cells.successful_cells(document, "faults"):
         for kind, count in {"write": 3, "search": 5, "read": 4, "schema": 9}.items():
             cell["result"]["kinds"][kind]["disrupted"] = count
-    assert "stalled requests, data node paused (100 vectors) | 0.25" in report.sections.summary(
-        document
-    )
+    assert "stalled requests, data node paused | 0.25" in report.sections.summary(document)
 
 
 def test_throughput_is_the_fastest_of_several_rounds(finished_run):

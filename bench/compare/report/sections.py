@@ -245,15 +245,19 @@ def _headlines(document):
     return rows
 
 
-def _summary_table(rows):
-    sizes = {group[0].cell["size"] for group in rows.values()} - {0}
-    if len(sizes) == 1:
-        return _metric_table(rows, corner=f"{sizes.pop():,} vectors")
-    sized = {}
+def _summary_tables(rows):
+    """Returns a table for each size of the data. If Vectron's versions differ, each names its own."""
+    # A count of Kubernetes resources has no size or version, and joins the table of the row before.
+    tables, conditions = {}, (0, "")
     for title, group in rows.items():
-        size = group[0].cell["size"]
-        sized[f"{title} ({size:,} vectors)" if size else title] = group
-    return _metric_table(sized)
+        if (cell := group[0].cell)["size"]:
+            conditions = cell["size"], system_and_version(cell)
+        tables.setdefault(conditions, {})[title] = group
+    has_versions = len({version for _, version in tables}) > 1
+    return "\n\n".join(
+        _metric_table(part, (f"{size:,} vectors" if size else "") + f", {version}" * has_versions)
+        for (size, version), part in sorted(tables.items(), key=lambda t: t[0][1], reverse=True)
+    )
 
 
 def _image(plot, cells, image_url):
@@ -265,7 +269,7 @@ def readme(document, image_url):
     """Returns one plot and the headline figures. `image_url(name, png)` stores a plot."""
     searches, rows = successful_cells(document, "search"), _headlines(document)
     parts = [_image(plots.throughput, searches, image_url)] if searches else []
-    return "\n\n".join([*parts, _summary_table(rows) if rows else "Nothing was measured."])
+    return "\n\n".join([*parts, _summary_tables(rows) if rows else "Nothing was measured."])
 
 
 def summary(document):
@@ -274,7 +278,7 @@ def summary(document):
         return "No headline figure was measured."
     cells = [m.cell for group in rows.values() for m in group if "configuration" in m.cell]
     if not cells:
-        return f"{_summary_table(rows)}\n\nCounted from rendered Helm charts."
+        return f"{_summary_tables(rows)}\n\nCounted from rendered Helm charts."
     settings, data = document["settings"], document["settings"]["data"]
     conditions = (
         f"Measured on {' and '.join(sorted({_origin(document, c) for c in cells}))} "
@@ -285,11 +289,8 @@ def summary(document):
     if settings["external"]:
         conditions += f" On external servers: {', '.join(settings['external'])}."
     line = "- {}: {index}; {consistency}; at acknowledgement: {durability}."
-    configurations = "\n".join(
-        line.format(name, **group[0]["configuration"])
-        for name, group in group_by(cells, system_and_version).items()
-    )
-    return "\n\n".join([_summary_table(rows), conditions, configurations])
+    lines = group_by(cells, lambda c: line.format(system_and_version(c), **c["configuration"]))
+    return "\n\n".join([_summary_tables(rows), conditions, "\n".join(lines)])
 
 
 def _losses(document):
