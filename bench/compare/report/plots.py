@@ -90,7 +90,7 @@ def ingestion(cells):
 def throughput(cells):
     """Plots only the searches per second by recall, for the README."""
     scales = group_by(cells, scale)
-    figure, axes = _grid(1, len(scales), sharey=True)
+    figure, axes = _grid(1, len(scales))
     for panel, (title, group) in zip(axes[0], scales.items()):
         for cell in group:
             curve = cell["result"]["curve"]
@@ -98,7 +98,7 @@ def throughput(cells):
                 [r["recall"] for r in curve], [r["qps"] for r in curve], "o-", **_style(cell)
             )
         panel.set(title=title, xlabel="recall@10", ylabel="searches/s")
-    axes[0][0].set_ylim(bottom=0)
+        panel.set_ylim(bottom=0)
     return _png(figure)
 
 
