@@ -7,13 +7,14 @@ import os
 import threading
 import time
 import types
+from unittest import mock
 
 import numpy as np
 import psutil
 import pytest
 
 from bench.compare import drivers, plan
-from bench.compare.experiments import faults, operations
+from bench.compare.experiments import faults, ingestion, operations
 from bench.compare.results import Results, merge
 from bench.harness import BenchError, RequestError, dataset, measures
 from bench.harness.load import Load, Sample, summarize
@@ -154,6 +155,22 @@ def test_workload_detects_stale_reads_and_lost_writes():
     assert (workload.read(0), workload.count_lost(0)) == (False, 0)
     store.ids -= {min(store.ids), max(store.ids)}
     assert (workload.read(1), workload.count_lost(0)) == (True, 2)
+
+
+def test_disk_space_is_measured_after_a_cleanup_that_is_not_timed():
+    server = mock.Mock(**{"pids.return_value": [], "disk_bytes.return_value": 150})
+    driver = mock.Mock(**{"count.return_value": 50})
+    started = time.monotonic()
+
+    def clean_up():
+        driver.cleanup_s = time.monotonic() - started
+        time.sleep(0.2)
+        server.disk_bytes.return_value = 100
+
+    driver.wait_for_cleanup = clean_up
+    cell = plan.Cell("ingestion", "qdrant", size=50)
+    result = ingestion.measure(server, driver, dataset.synthetic(50, 1), cell)
+    assert result["disk_bytes"] == 100 and result["indexed_s"] <= driver.cleanup_s
 
 
 def test_an_operator_evens_out_five_nodes_with_three_moves():

@@ -128,7 +128,7 @@ def test_summary_names_the_version_and_settings_of_merged_runs(finished_run):
         if (cell["topology"], cell["status"]) == ("single", "ok"):
             cell["configuration"] |= {"version": "0.9", "index": "an old index"}
     summary = report.sections.summary(document)
-    newer, older = tables_in(summary)
+    older, newer = tables_in(summary)
     assert newer.startswith("| 100 vectors, Vectron ") and "one node" not in newer
     assert older.startswith("| 200 vectors, Vectron 0.9 |") and "three nodes" not in older
     assert "Vectron 0.9: an old index" in summary and "HNSW" in summary

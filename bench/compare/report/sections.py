@@ -246,7 +246,7 @@ def _headlines(document):
 
 
 def _summary_tables(rows):
-    """Returns a table for each size of the data. If Vectron's versions differ, each names its own."""
+    """Returns a table for each size, largest first. They name Vectron's versions if those differ."""
     # A count of Kubernetes resources has no size or version, and joins the table of the row before.
     tables, conditions = {}, (0, "")
     for title, group in rows.items():
@@ -256,7 +256,7 @@ def _summary_tables(rows):
     has_versions = len({version for _, version in tables}) > 1
     return "\n\n".join(
         _metric_table(part, (f"{size:,} vectors" if size else "") + f", {version}" * has_versions)
-        for (size, version), part in sorted(tables.items(), key=lambda t: t[0][1], reverse=True)
+        for (size, version), part in sorted(tables.items(), reverse=True)
     )
 
 
