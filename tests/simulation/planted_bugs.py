@@ -144,8 +144,10 @@ BUGS = {
             """WriteStep& step = std::get<AtomicBatch>(call->request.op).steps.front();
             auto* const upsert = std::get_if<UpsertPoints>(&step.op);
             if (BUG && upsert != nullptr && !upsert->condition.empty()) {
-              const auto page = call->hosted->shard->Scroll(
-                  {.limit = 1, .filter = upsert->condition}, {}, {.tenant = step.tenant()});
+              const auto page = shard::ReadOnce(*call->hosted->shard, [&](auto& reader) {
+                return reader.Scroll(
+                    {.limit = 1, .filter = upsert->condition}, {}, {.tenant = step.tenant()});
+              });
               if (page.ok() && !page->records.empty()) upsert->condition = FilterRef();
             }
             OLD""",
