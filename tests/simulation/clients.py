@@ -194,6 +194,11 @@ class Documents:
         """Checks each payload index and the sparse one. Returns whether `node` has answered."""
         return all(self._count(node, each) for each in self._filters()) and self._search_terms(node)
 
+    def check_vectors(self, node):
+        """Checks the distance of every point in the indexes of `node`. Returns whether it could."""
+        plans, _ = self._query(node, self._vector(), self.EXACT, limit=len(self._versions))
+        return plans is not None
+
     def check_graphs(self, node):
         """Checks the recall of the graphs or lists of `node`. Returns whether it searched them.
 
@@ -343,18 +348,18 @@ class Documents:
     def _maybe_filter(self):
         return self._rng.choice([None, None, self._rng.choice(self._filters())])
 
-    def _query(self, node, query, params, match=None):
+    def _query(self, node, query, params, match=None, limit=LIMIT):
         """Checks a search, and returns its set of plans and its recall. Both are None on an error."""
-        body = {"query": query, "params": dict(params), "explain": True}
+        body = {"query": query, "params": dict(params), "limit": limit, "explain": True}
         response = self._send_query(node, body, match)
         if response.status != 200:
             return None, None
         hits = [(hit["id"], hit["score"]) for hit in response.body["result"]["points"]]
         distances = self._distances(response, match, lambda vectors: math.dist(query, vectors[""]))
-        if problem := _check_hits(hits, distances, self.LIMIT, is_exact=params != self.NARROW):
+        if problem := _check_hits(hits, distances, limit, is_exact=params != self.NARROW):
             raise Failure(f"the search {body} found {hits}, but {problem}")
-        bound = max(heapq.nsmallest(self.LIMIT, map(max, distances.values())), default=math.inf)
-        recall = sum(score < bound + TOLERANCE for _, score in hits) / self.LIMIT
+        bound = max(heapq.nsmallest(limit, map(max, distances.values())), default=math.inf)
+        recall = sum(score < bound + TOLERANCE for _, score in hits) / limit
         return {each["plan"] for each in response.body["explanations"]}, recall
 
     def _search_terms(self, node):
@@ -365,7 +370,7 @@ class Documents:
             terms = zip(vectors["terms"]["indices"], vectors["terms"]["values"])
             return -sum(weights.get(term, 0) * value for term, value in terms) or math.inf
 
-        body = {"query": query, "using": "terms"}
+        body = {"query": query, "using": "terms", "limit": self.LIMIT}
         response = self._send_query(node, body, match)
         if response.status == 200:
             hits = [(hit["id"], -hit["score"]) for hit in response.body["result"]["points"]]
@@ -375,8 +380,7 @@ class Documents:
         return response.status == 200
 
     def _send_query(self, node, body, match):
-        """Adds the limit and the Filter `match`, which may be None, to `body`."""
-        body["limit"] = self.LIMIT
+        """Adds the Filter `match`, which may be None, to `body`."""
         if match:
             body["filter"] = {"must": [match.condition]}
         return self._cluster.request(node, "POST", f"{self.PATH}/points/query", body)

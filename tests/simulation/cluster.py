@@ -141,6 +141,8 @@ class Cluster:
 
     def request(self, node, method, path, body=None):
         """Sends a REST request on a new connection."""
+        # To a history, a request that begins just as another ends is concurrent with that one.
+        self.world.wait(1)
         begin, end, status, result = self.world.now, _HttpEnd(), None, None
         timeout_s = self.world.rng.choice([1, 1, REQUEST_TIMEOUT_S])
         timeout = f"?timeout={timeout_s}"

@@ -17,6 +17,7 @@ SWITCH_LOG = "switching to the new shards"
 DESTRUCTIVE = ["corrupt_file", "failing_reads", "failing_writes", "lost_syncs", "wipe"]
 # Every run has one of these, because most bugs need a change of leader or a restart.
 BASIC = ["crash", "crash_during_index_write", "moving_partition", "power_loss"]
+AT_SWITCH = ["partition_during_switch", "lost_responses_at_switch"]
 
 
 class Faults:
@@ -32,15 +33,13 @@ class Faults:
         # The faults of this run.
         self.names = [self._rng.choice(BASIC), *self._rng.sample(others, self._rng.randint(0, 5))]
         self.is_destructive = self._rng.random() < 0.4
-        # Most other faults keep a resharding from getting as far as its switch.
-        self.is_for_switches = not self.is_destructive and self._rng.random() < 0.3
-        if self.is_for_switches:
-            self.names = [self._rng.choice(["partition_during_switch", "lost_responses_at_switch"])]
-        if self.is_destructive:
+        # An aimed run repeats one fault that takes several steps, which other faults would upset.
+        self.is_aimed = self._rng.random() < 0.3
+        self.is_for_switches = self.is_aimed and not self.is_destructive
+        if self.is_aimed:
+            self.names = [self._rng.choice(AT_SWITCH) if self.is_for_switches else "lost_syncs"]
+        elif self.is_destructive:
             self.names += self._rng.sample(DESTRUCTIVE, self._rng.randint(1, 2))
-        # By chance alone, too few runs would reach its coverage mark.
-        if cluster.has_small_thresholds and not self.is_for_switches:
-            self.names.append("memory_shortage")
         self._victim = self._rng.choice(cluster.nodes)
         self._victim.may_exit = cluster.may_lose_data = self.is_destructive
         # By node and attribute of its disk: the normal value, then those of the faults in progress.
@@ -86,7 +85,7 @@ class Faults:
         for node in nodes:
             self._world.log("fault", f"{node.name} uses {percent}% of its memory")
             node.memory_used_bytes = self._cluster.memory_limit_bytes * percent // 100
-        self._wait()
+        self._world.wait(self._rng.randint(1_000, 3_000) * MS)
         for node in nodes:
             node.memory_used_bytes = MEMORY_USED_BYTES
 
@@ -276,11 +275,8 @@ class Faults:
         self._cut([(a, b) for a, b in links if (a in side) != (b in side)], duration)
 
     def _cut(self, links, duration=None):
-        self._world.log("fault", "cutting " + ", ".join(f"{a.name} > {b.name}" for a, b in links))
-        self._network.cuts.update(links)
-        self._world.wait(duration or self._duration())
-        self._network.cuts.subtract(links)
-        self._network.resume()
+        with self._network.cutting(links):
+            self._world.wait(duration or self._duration())
 
     @contextlib.contextmanager
     def _losing_responses(self):

@@ -1,6 +1,7 @@
 """TCP connections between machines, which are delayed, stalled by partitions, or reset."""
 
 import collections
+import contextlib
 
 from simulation.world import MS
 
@@ -37,6 +38,15 @@ class Network:
         if type(other) is End:
             other.close()
         return True
+
+    @contextlib.contextmanager
+    def cutting(self, links):
+        """Stalls `links`, which are pairs of a source and a destination."""
+        self.world.log("fault", "cutting " + ", ".join(f"{a.name} > {b.name}" for a, b in links))
+        self.cuts.update(links)
+        yield
+        self.cuts.subtract(links)
+        self.resume()
 
     def resume(self):
         """Delivers what partitions have held back, as TCP's retransmissions would."""

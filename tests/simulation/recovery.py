@@ -343,15 +343,12 @@ def _lose_nodes(cluster, points, survivor, lost):
     """Stops the lost nodes, after a write that the survivor may have missed."""
     world, rng = cluster.world, cluster.world.rng
     links = [link for node in lost for link in ((node, survivor), (survivor, node))]
-    world.log("fault", f"isolating {survivor.name}")
-    cluster.network.cuts.update(links)
-    world.wait(rng.choice([0, 1_000]) * MS)
-    points.write(lost[0])
-    for node in lost:
-        world.log("fault", f"losing {node.name}")
-        node.hold(rng.choice([Node.kill, Node.lose_power]))
-    cluster.network.cuts.subtract(links)
-    cluster.network.resume()
+    with cluster.network.cutting(links):
+        world.wait(rng.choice([0, 1_000]) * MS)
+        points.write(lost[0])
+        for node in lost:
+            world.log("fault", f"losing {node.name}")
+            node.hold(rng.choice([Node.kill, Node.lose_power]))
     world.wait(6 * SECOND)  # for the others to notice
 
 

@@ -27,6 +27,9 @@ def run(cluster, check_history):
             "the first points", lambda: documents.insert(cluster.any_node(), INITIAL_POINT_COUNT)
         )
 
+    if has_tenants:
+        chunks.replace_across_election()
+
     stop = Stop(world)
 
     def run_client(workload, pause_s):
@@ -116,13 +119,19 @@ def _start_faults(cluster, faults):
     """Starts faults at random times, and returns their tasks."""
     world, tasks = cluster.world, []
     end = world.now + FAULT_PHASE
-    # Many faults at once often stop all progress, and some bugs need progress during a fault.
-    overlap_max = 1 if faults.is_for_switches else world.rng.choice([1, 2, 100])
-    while world.now < end:
-        world.wait(int(world.rng.expovariate(1.0) * SECOND))
-        name = world.rng.choice(faults.names)
+
+    def start(name):
         world.log("fault", name)
         tasks.append(world.spawn(getattr(faults, name)))
+
+    # Many faults at once often stop all progress, and some bugs need progress during a fault.
+    overlap_max = 1 if faults.is_aimed else world.rng.choice([1, 2, 100])
+    # By chance alone, too few runs would reach its coverage mark.
+    if cluster.has_small_thresholds and not faults.is_aimed:
+        world.at(world.rng.randint(world.now, end), start, "memory_shortage")
+    while world.now < end:
+        world.wait(int(world.rng.expovariate(1.0) * SECOND))
+        start(world.rng.choice(faults.names))
         while world.now < end and sum(not task.dead for task in tasks) >= overlap_max:
             world.wait(100 * MS)
     return tasks
@@ -149,6 +158,9 @@ def _await_recovery(cluster, workloads, id_sets):
         )
         cluster.world.wait_until(
             f"{node.name} to search postings", lambda node=node: documents.check_postings(node)
+        )
+        cluster.world.wait_until(
+            f"{node.name} to search all vectors", lambda node=node: documents.check_vectors(node)
         )
         if cluster.has_small_thresholds:
             cluster.world.wait_until(

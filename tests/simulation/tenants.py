@@ -42,6 +42,32 @@ class Chunks(Workload):
     def read_all(self, node):
         return self._read(node, self.TENANTS)
 
+    def replace_across_election(self):
+        """A new leader gets batches before it has applied the last ones of the old leader."""
+        cluster, world, network = self._cluster, self._cluster.world, self._cluster.network
+        world.wait_until("the tenants' shards", lambda: self.read_all(cluster.any_node()))
+        groups = (cluster.status() or {}).get("groups", [])
+        shards = [g for g in groups if g.get("collection") == self.NAME and "leader_node_id" in g]
+        if not shards:
+            return
+        shard, document = self._rng.choice(shards), self._rng.choice(self.DOCUMENTS)
+        leader = cluster.nodes[shard["leader_node_id"] - 1]
+        others = {node.name: node for node in cluster.nodes if node is not leader}
+
+        def replace(node, count):
+            return [world.spawn(self._batch, node, count, each, document) for each in self.TENANTS]
+
+        inbound = [(node, leader) for node in others.values()]
+        with network.cutting(inbound):
+            batches = replace(leader, 4)
+            world.wait(3 * world.tick + 20 * MS)
+            with network.cutting([link[::-1] for link in inbound]):
+                text = f"group {shard['shard_id']}: this node became the leader"
+                if line := world.wait_for_log(text, 3 * SECOND):
+                    batches += replace(others.get(line.split()[1], leader), 1)
+        world.wait_until("the batches to end", lambda: all(batch.dead for batch in batches))
+        self.read_all(cluster.any_node())
+
     def _register(self, tenant, document):
         return 10 * self.TENANTS.index(tenant) + document
 

@@ -74,10 +74,10 @@ class World:
             pause = min(pause * 3 // 2, 3 * SECOND)
 
     def wait_for_log(self, text, timeout):
-        """Blocks the task until a line with `text` is logged. Returns whether one was."""
+        """Blocks the task until a line with `text` is logged. Returns that line, or None."""
         watchers, first = self._log_watchers, len(self.trace)
         self.wait(timeout, lambda wake: watchers.append((text, wake)))
-        return any(text in line for line in self.trace[first:])
+        return next((line for line in self.trace[first:] if text in line), None)
 
     def log(self, source, text):
         line = f"{self.now / SECOND:11.6f} {source:8} {text}"
