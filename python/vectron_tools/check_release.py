@@ -37,10 +37,14 @@ STEPS = {
 
 # What cannot affect a step, as git pathspecs. The wheel contains the README, and its test runs the
 # README's example.
-_UNUSED = ["docs", "*.md", "bench/*.py", "tests/compare"]
-_UNUSED_BY_STEP = {"wheel": []} | {
-    step: [*_UNUSED, "*.py", "deploy"] for step in ("lint", "neon", "asan", "tsan", "fuzz")
-}
+_SIMULATOR = "tests/simulation/*.py"
+_UNUSED_BY_SIMULATOR = ["docs", "*.md", "bench/*.py", "tests/compare"]
+_UNUSED = [*_UNUSED_BY_SIMULATOR, _SIMULATOR]
+_UNUSED_BY_STEP = (
+    {"wheel": [_SIMULATOR]}
+    | {step: [*_UNUSED, "*.py", "deploy"] for step in ("lint", "neon", "asan", "tsan", "fuzz")}
+    | {step: _UNUSED_BY_SIMULATOR for step in STEPS if step.startswith(("planted", "simulate"))}
+)
 
 
 def source_digest(root, step):

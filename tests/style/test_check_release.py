@@ -55,6 +55,11 @@ def test_a_result_counts_only_for_the_sources_that_it_checked(check, tmp_path):
     (tmp_path / "checkout" / "test_s3.py").write_text("assert True")
     assert check("s3", "tsan")[:2] == (0, ["test-s3"])
 
+    assert check("planted-bugs", "simulate-1")[0] == 0
+    (tmp_path / "checkout/tests/simulation").mkdir(parents=True)
+    (tmp_path / "checkout/tests/simulation/faults.py").write_text("pass")
+    assert check("s3", "planted-bugs", "simulate-1")[:2] == (0, ["planted-bugs", "simulate"])
+
     (tmp_path / "checkout" / "main.cc").write_text("int main() {}")
     status, ran, table = check("lint")
     assert (status, ran) == (0, ["lint"])
