@@ -327,7 +327,8 @@ void ShardFixture::MakeDurable() {
   CondVar never_notified;
   MutexLock lock(mutex);
   for (int i = 0; i < 2000 && shard_->DurableIndex() < applied; ++i) {
-    shard_->RequestFlush();
+    // A request during a flush queues another, which would flush the test's next writes.
+    if (i % 400 == 0) shard_->RequestFlush();
     never_notified.WaitFor(mutex, std::chrono::milliseconds(5));
   }
   ASSERT_GE(shard_->DurableIndex(), applied);
