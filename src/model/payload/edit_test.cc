@@ -130,17 +130,20 @@ TEST(PayloadEditTest, SelectsValuesAtPaths) {
 }
 
 // Payload edits must be fast, because they run on the thread that applies a shard's Raft log.
-TEST(PayloadEditTest, HandlesManyPathsInLargePayloadQuickly) {
-  std::vector<std::string> paths;
-  for (int i = 0; i < 10'000; ++i) paths.push_back(fmt::format("x{}.y", i));
+TEST(PayloadEditTest, DoesNotCompareEveryMemberWithEveryPath) {
   std::string payload = "{";
   for (int i = 0; i < 100'000; ++i) payload += fmt::format("\"k{}\":0,", i);
   payload += "\"x7\":{\"y\":1}}";
-  const std::vector<PayloadPath> parsed = ParsePaths(paths);
-  const std::clock_t begin = std::clock();
-  EXPECT_TRUE(RemoveFromPayload(payload, parsed)->ends_with("\"x7\":{}}"));
-  EXPECT_EQ(*SelectFromPayload(payload, parsed), R"({"x7":{"y":1}})");
-  EXPECT_LT(std::clock() - begin, CLOCKS_PER_SEC);  // CPU time.
+  const auto cpu_time = [&](int path_count) {
+    std::vector<std::string> paths;
+    for (int i = 0; i < path_count; ++i) paths.push_back(fmt::format("x{}.y", i));
+    const std::vector<PayloadPath> parsed = ParsePaths(paths);
+    const std::clock_t begin = std::clock();
+    EXPECT_TRUE(RemoveFromPayload(payload, parsed)->ends_with("\"x7\":{}}"));
+    EXPECT_EQ(*SelectFromPayload(payload, parsed), R"({"x7":{"y":1}})");
+    return std::clock() - begin;
+  };
+  EXPECT_LT(cpu_time(10'000), 30 * cpu_time(10));
 }
 
 }  // namespace
