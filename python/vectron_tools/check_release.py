@@ -38,11 +38,13 @@ STEPS = {
 # What cannot affect a step, as git pathspecs. The wheel contains the README, and its test runs the
 # README's example.
 _SIMULATOR = "tests/simulation/*.py"
-_UNUSED_BY_SIMULATOR = ["docs", "*.md", "bench/*.py", "tests/compare"]
+_UNIT_TESTS = "*_test.cc"
+_UNUSED_BY_CPP = ["docs", "*.md", "*.py", "deploy"]
+_UNUSED_BY_SIMULATOR = ["docs", "*.md", "bench/*.py", "tests/compare", _UNIT_TESTS]
 _UNUSED = [*_UNUSED_BY_SIMULATOR, _SIMULATOR]
 _UNUSED_BY_STEP = (
-    {"wheel": [_SIMULATOR]}
-    | {step: [*_UNUSED, "*.py", "deploy"] for step in ("lint", "neon", "asan", "tsan", "fuzz")}
+    {"wheel": [_SIMULATOR, _UNIT_TESTS], "fuzz": [*_UNUSED_BY_CPP, _UNIT_TESTS]}
+    | {step: _UNUSED_BY_CPP for step in ("lint", "neon", "asan", "tsan")}
     | {step: _UNUSED_BY_SIMULATOR for step in STEPS if step.startswith(("planted", "simulate"))}
 )
 

@@ -60,6 +60,9 @@ def test_a_result_counts_only_for_the_sources_that_it_checked(check, tmp_path):
     (tmp_path / "checkout/tests/simulation/faults.py").write_text("pass")
     assert check("s3", "planted-bugs", "simulate-1")[:2] == (0, ["planted-bugs", "simulate"])
 
+    (tmp_path / "checkout" / "shard_test.cc").write_text("TEST(Shard, Opens) {}")
+    assert check("s3", "tsan", "simulate-1")[:2] == (0, ["tsan"])
+
     (tmp_path / "checkout" / "main.cc").write_text("int main() {}")
     status, ran, table = check("lint")
     assert (status, ran) == (0, ["lint"])
