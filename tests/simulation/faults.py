@@ -85,7 +85,7 @@ class Faults:
         for node in nodes:
             self._world.log("fault", f"{node.name} uses {percent}% of its memory")
             node.memory_used_bytes = self._cluster.memory_limit_bytes * percent // 100
-        self._world.wait(self._rng.randint(1_000, 3_000) * MS)
+        self._world.wait(SECOND + self._duration())  # A node may miss a shorter one.
         for node in nodes:
             node.memory_used_bytes = MEMORY_USED_BYTES
 

@@ -46,10 +46,7 @@ class Chunks(Workload):
         """A new leader gets batches before it has applied the last ones of the old leader."""
         cluster, world, network = self._cluster, self._cluster.world, self._cluster.network
         world.wait_until("the tenants' shards", lambda: self.read_all(cluster.any_node()))
-        groups = (cluster.status() or {}).get("groups", [])
-        shards = [g for g in groups if g.get("collection") == self.NAME and "leader_node_id" in g]
-        if not shards:
-            return
+        shards = world.wait_until("a leader of a tenant's shard", self._shards_with_leader)
         shard, document = self._rng.choice(shards), self._rng.choice(self.DOCUMENTS)
         leader = cluster.nodes[shard["leader_node_id"] - 1]
         others = {node.name: node for node in cluster.nodes if node is not leader}
@@ -67,6 +64,10 @@ class Chunks(Workload):
                     batches += replace(others.get(line.split()[1], leader), 1)
         world.wait_until("the batches to end", lambda: all(batch.dead for batch in batches))
         self.read_all(cluster.any_node())
+
+    def _shards_with_leader(self):
+        groups = (self._cluster.status() or {}).get("groups", [])
+        return [g for g in groups if g.get("collection") == self.NAME and "leader_node_id" in g]
 
     def _register(self, tenant, document):
         return 10 * self.TENANTS.index(tenant) + document

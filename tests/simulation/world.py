@@ -66,12 +66,14 @@ class World:
         self._loop.switch()
 
     def wait_until(self, what, condition, timeout=RECOVERY_TIME_MAX):
+        """Blocks the task until `condition` returns a true value, and returns that value."""
         deadline, pause = self.now + timeout, 50 * MS
-        while not condition():
+        while not (value := condition()):
             if self.now > deadline:
                 raise Failure(f"timed out waiting for {what}")
             self.wait(pause)
             pause = min(pause * 3 // 2, 3 * SECOND)
+        return value
 
     def wait_for_log(self, text, timeout):
         """Blocks the task until a line with `text` is logged. Returns that line, or None."""
