@@ -67,6 +67,19 @@ function(vectron_library name)
   target_link_libraries(${name} PUBLIC vectron_flags ${ARG_DEPS} PRIVATE ${ARG_PRIVATE_DEPS})
 endfunction()
 
+# vectron_test_timeout(<ctest entry> [seconds])
+#   Sets the entry's timeout, by default to 300 s. Debug and sanitizer builds get five times as long.
+function(vectron_test_timeout entry)
+  set(seconds 300)
+  if(ARGC GREATER 1)
+    set(seconds ${ARGV1})
+  endif()
+  if(CMAKE_BUILD_TYPE STREQUAL "Debug")
+    math(EXPR seconds "${seconds} * 5")
+  endif()
+  set_tests_properties(${entry} PROPERTIES TIMEOUT ${seconds})
+endfunction()
+
 # vectron_test(<name> SOURCES a_test.cc ... DEPS x ... [SHARDS n] [TIMEOUT s] [LABELS l ...]
 #              [SINGLE_THREADED] [OPTIMIZED])
 #   A GoogleTest binary with one ctest entry, or with n entries that split its tests and can run in
@@ -79,12 +92,6 @@ function(vectron_test name)
   cmake_parse_arguments(ARG "SINGLE_THREADED;OPTIMIZED" "TIMEOUT;SHARDS" "SOURCES;DEPS;LABELS" ${ARGN})
   if(NOT VECTRON_BUILD_TESTS OR (ARG_SINGLE_THREADED AND VECTRON_SANITIZE MATCHES "thread"))
     return()
-  endif()
-  if(NOT ARG_TIMEOUT)
-    set(ARG_TIMEOUT 300)
-  endif()
-  if(CMAKE_BUILD_TYPE STREQUAL "Debug")
-    math(EXPR ARG_TIMEOUT "${ARG_TIMEOUT} * 5")  # allow for sanitizers and unoptimized code
   endif()
   set(cold COLD)
   if(ARG_OPTIMIZED)
@@ -104,8 +111,9 @@ function(vectron_test name)
     endif()
     math(EXPR index "${shard} - 1")
     add_test(NAME ${entry} COMMAND ${name})
+    vectron_test_timeout(${entry} ${ARG_TIMEOUT})
     set_tests_properties(${entry} PROPERTIES
-      TIMEOUT ${ARG_TIMEOUT} LABELS "unit;${ARG_LABELS}"
+      LABELS "unit;${ARG_LABELS}"
       ENVIRONMENT "GTEST_TOTAL_SHARDS=${ARG_SHARDS};GTEST_SHARD_INDEX=${index}")
   endforeach()
 endfunction()
