@@ -124,7 +124,7 @@ check-release: ## run every check that `make test` does not (needs root, takes h
 	@scripts/run-tool check_release $(STEPS)
 
 .PHONY: chaos
-chaos: ## inject random faults into a cluster and check linearizability (needs root); MINUTES=5 SEED=<n> NODES=3
+chaos: ## inject every fault into a cluster and check linearizability (needs root); MINUTES=<n> SEED=<n> NODES=3
 	@scripts/install-deps build test
 	@scripts/build release vectron check_history
 	@scripts/test-environment $(VENV)

@@ -27,7 +27,7 @@ STEPS = {
     "kubernetes": ["test-kubernetes"],
     "disk-faults": ["test-disk-faults"],
     "elasticity": ["elasticity"],
-    "chaos": ["chaos", "MINUTES=15"],
+    "chaos": ["chaos"],
     "asan": ["asan"],
     "tsan": ["tsan"],
     "fuzz": ["fuzz"],
@@ -35,24 +35,29 @@ STEPS = {
 } | {f"simulate-{n + 1}": ["simulate", f"SEEDS={500 * n + 1}-{500 * n + 500}"] for n in range(4)}
 
 
-# What cannot affect a step, as git pathspecs. The wheel contains the README, and its test runs the
-# README's example.
-_SIMULATOR = "tests/simulation/*.py"
-_UNIT_TESTS = "*_test.cc"
-_UNUSED_BY_CPP = ["docs", "*.md", "*.py", "deploy"]
-_UNUSED_BY_SIMULATOR = ["docs", "*.md", "bench/*.py", "tests/compare", _UNIT_TESTS]
-_UNUSED = [*_UNUSED_BY_SIMULATOR, _SIMULATOR]
-_UNUSED_BY_STEP = (
-    {"wheel": [_SIMULATOR, _UNIT_TESTS], "fuzz": [*_UNUSED_BY_CPP, _UNIT_TESTS]}
-    | {step: _UNUSED_BY_CPP for step in ("lint", "neon", "asan", "tsan")}
-    | {step: _UNUSED_BY_SIMULATOR for step in STEPS if step.startswith(("planted", "simulate"))}
-)
+# Files that affect only some steps, as git pathspecs. A file that matches several affects only the
+# steps that they have in common, and one that matches none affects all.
+_CPP_STEPS = {"lint", "neon", "asan", "tsan"}
+_SIMULATOR_STEPS = {step for step in STEPS if step.startswith(("planted", "simulate"))}
+_STEPS_BY_PATHSPEC = {
+    # The wheel contains the README, and its test runs the README's example.
+    "docs": {"wheel"},
+    "*.md": {"wheel"},
+    "*.py": STEPS.keys() - _CPP_STEPS - {"fuzz"},
+    "deploy": STEPS.keys() - _CPP_STEPS - {"fuzz"},
+    "bench/*.py": {"wheel"},
+    "tests/compare": {"wheel"},
+    "*_test.cc": _CPP_STEPS,
+    "fuzz": {"lint", "asan", "fuzz"},
+    "tests/cluster/chaos.py": {"chaos"},
+    "tests/simulation/*.py": _SIMULATOR_STEPS,
+}
 
 
 def source_digest(root, step):
     """Hashes the files on which `step` depends, committed or not."""
     command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "."]
-    command += [f":!{pathspec}" for pathspec in _UNUSED_BY_STEP.get(step, _UNUSED)]
+    command += [f":!{path}" for path, steps in _STEPS_BY_PATHSPEC.items() if step not in steps]
     digest = hashlib.sha256()
     for name in sorted(subprocess.check_output(command, cwd=root, text=True).split("\0")):
         if (path := root / name).is_file():

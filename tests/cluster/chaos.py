@@ -422,7 +422,7 @@ def main():
         default="build/release",
         help="directory with vectron and tests/check_history",
     )
-    parser.add_argument("--minutes", type=float, default=5)
+    parser.add_argument("--minutes", type=float, help="default: until every fault has run once")
     parser.add_argument("--seed", type=int, default=random.randrange(10**6))
     parser.add_argument("--nodes", type=int, choices=(3, 5), default=3)
     parser.add_argument("--faults", nargs="+", choices=FAULTS, default=FAULTS)
@@ -447,7 +447,8 @@ def main():
         counts = []
         for fault in schedule(args.faults, rng):
             minutes = (time.monotonic() - start) / 60
-            if counts and minutes >= args.minutes:
+            is_over = minutes >= args.minutes if args.minutes else len(counts) == len(args.faults)
+            if counts and is_over:
                 break
             print(f"{minutes:5.1f} min  {fault:32}", end="", flush=True)
             counts.append(

@@ -8,10 +8,10 @@ from vectron_tools import ROOT, check_release
 
 # Each target logs that it ran, and fails if there is a file with its name and the suffix ".broken".
 MAKEFILE = """
-%:
+%: FORCE
 \t@echo $@ >> ../ran
 \t@test ! -e ../$@.broken
-Makefile: ;
+Makefile FORCE: ;
 """
 
 
@@ -62,6 +62,15 @@ def test_a_result_counts_only_for_the_sources_that_it_checked(check, tmp_path):
 
     (tmp_path / "checkout" / "shard_test.cc").write_text("TEST(Shard, Opens) {}")
     assert check("s3", "tsan", "simulate-1")[:2] == (0, ["tsan"])
+
+    assert check("fuzz", "chaos")[0] == 0
+    (tmp_path / "checkout/fuzz").mkdir()
+    (tmp_path / "checkout/fuzz/CMakeLists.txt").write_text("return()")
+    assert check("s3", "fuzz", "chaos", "simulate-1")[:2] == (0, ["fuzz"])
+
+    (tmp_path / "checkout/tests/cluster").mkdir()
+    (tmp_path / "checkout/tests/cluster/chaos.py").write_text("pass")
+    assert check("s3", "fuzz", "chaos", "simulate-1")[:2] == (0, ["chaos"])
 
     (tmp_path / "checkout" / "main.cc").write_text("int main() {}")
     status, ran, table = check("lint")
