@@ -100,8 +100,8 @@ void Unloader::UpdateIsFreeing(TimePoint now) {
   MemoryLimit& memory = *environment_.memory;
   if (!chooser_.has_value()) chooser_.emplace(&memory);
   if (chooser_->Update(environment_.table->All(), now)) freeing_until_ = now + kGraphReleaseTimeout;
-  if (memory.GrowthBytesLeft() > 0) freeing_until_ = std::max(freeing_until_, now + kReliefTimeout);
-  memory.set_is_freeing(now < freeing_until_);
+  if (memory.GrowthBytesLeft() > 0) relief_deadline_ = now + kReliefTimeout;
+  memory.set_is_freeing(now < std::max(freeing_until_, relief_deadline_));
 }
 
 Duration Unloader::IdleTimeMin(uint64_t wanted_bytes) const {
@@ -178,6 +178,7 @@ void Unloader::UnloadIdleShards(uint64_t wanted_bytes) {
 
 bool Unloader::Unload(const HostedShard& hosted) {
   if (retry_at_.contains(hosted.info.id)) return false;
+  const TimePoint accessed_at = hosted.shard->usage().accessed_at;
   const StatusOr<bool> unloaded = hosted.shard->Unload();
   if (!unloaded.ok()) {
     VECTRON_LOG_WARN("shard {} stays in memory: {}", hosted.info.id.value(),
@@ -186,7 +187,10 @@ bool Unloader::Unload(const HostedShard& hosted) {
   }
   if (!unloaded.value_or(false)) return false;
   unload_count_.Increment();
-  freeing_until_ = std::max(freeing_until_, environment_.runtime->Now() + kReliefTimeout);
+  // Shards that keep leaving and returning on a full node free nothing, so writes must not wait for
+  // them.
+  if (accessed_at < relief_deadline_)
+    freeing_until_ = std::max(freeing_until_, environment_.runtime->Now() + kReliefTimeout);
   return true;
 }
 

@@ -71,7 +71,8 @@ class Unloader {
   prometheus::Counter& unload_count_;
   std::map<ShardId, TimePoint> retry_at_;  // After errors. For the thread.
   // For the thread.
-  TimePoint freeing_until_;  // See MemoryLimit::CheckGrowth.
+  TimePoint freeing_until_;    // See MemoryLimit::CheckGrowth.
+  TimePoint relief_deadline_;  // Shortly after the node last had room for a write.
   std::optional<IndexChooser> chooser_;
   std::atomic<bool> is_stopping_{false};
 

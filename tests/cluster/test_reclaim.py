@@ -1,10 +1,13 @@
 """The memory limit of a process, and the removal of deleted data from memory and files."""
 
+import concurrent.futures
 import contextlib
 import functools
 import http.client
+import itertools
 import json
 import random
+import threading
 
 import numpy
 import pytest
@@ -162,6 +165,32 @@ def test_node_at_memory_limit_serves_reads_and_accepts_writes_after_deletes(make
     for batch in range(count // BATCH // 2):
         wait_until(lambda batch=batch: upsert(node, batch, "other")[0] == 200, **SLOW)
     assert_stayed_within_limit(node)
+
+
+def test_full_node_rejects_writes_while_small_collections_leave_and_return(make_server):
+    node = make_server(*LIMIT_ARGS).start()
+    names = [f"small{number}" for number in range(8)]
+    for name in names:
+        create(node, name, size=1)
+        call(node, "PUT", f"{name}/points", {"points": [{"id": 1, "vector": [1]}]})
+    create(node, "big")
+    is_full = threading.Event()
+
+    def search_in_turn():
+        for name in itertools.cycle(names):
+            node.http("POST", f"/collections/{name}/points/query", {"query": [1]})
+            call(node, "POST", "big/points/query", {"query": [1] * DIMENSION})
+            if is_full.wait(0.1):
+                return
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        searches = pool.submit(search_in_turn)
+        try:
+            fill(node)
+        finally:
+            is_full.set()
+        searches.result()
+    assert node.metric("vectron_worker_shard_unloads_total") > 0
 
 
 def upsert_sparse(node, ids):
