@@ -91,8 +91,14 @@ class Scenario:
         self.disks = disks
         self.ids = set()
         self._next_id = itertools.count()
+        eventually(self._create_collection, "the collection")
+
+    def _create_collection(self):
+        # On a busy machine, an election can leave the outcome of an earlier attempt unknown.
         vectors = {"size": DIMENSION, "distance": "Euclid", "hnsw_config": {"ef_construct": 8}}
-        request(cluster.nodes[0], "PUT", "/collections/c", {"vectors": vectors, "shard_number": 1})
+        body = {"vectors": vectors, "shard_number": 1}
+        code, response = self.cluster.nodes[0].http("PUT", "/collections/c", body)
+        assert code in (200, 409), response
 
     def write(self, node, count=1):
         ids = list(itertools.islice(self._next_id, count))
@@ -104,7 +110,7 @@ class Scenario:
         """Writes points, and leaves them only in the stores by truncating the Raft logs."""
         first = self.cluster.nodes[0]
         index = {"field_name": "i", "field_schema": "integer"}
-        request(first, "PUT", "/collections/c/index", index)
+        eventually(lambda: request(first, "PUT", "/collections/c/index", index), "the index")
         self.write(first, STORED_COUNT + 1)
         request(first, "POST", f"{POINTS}/delete", {"points": [0]})
         self.ids.remove(0)
