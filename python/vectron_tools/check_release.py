@@ -38,18 +38,21 @@ STEPS = {
 # Files that affect only some steps, as git pathspecs. A file that matches several affects only the
 # steps that they have in common, and one that matches none affects all.
 _CPP_STEPS = {"lint", "neon", "asan", "tsan"}
+_PYTHON_STEPS = STEPS.keys() - _CPP_STEPS - {"fuzz"}
 _SIMULATOR_STEPS = {step for step in STEPS if step.startswith(("planted", "simulate"))}
 _STEPS_BY_PATHSPEC = {
     # The wheel contains the README, and its test runs the README's example.
     "docs": {"wheel"},
     "*.md": {"wheel"},
-    "*.py": STEPS.keys() - _CPP_STEPS - {"fuzz"},
-    "deploy": STEPS.keys() - _CPP_STEPS - {"fuzz"},
+    "*.py": _PYTHON_STEPS,
+    "deploy": _PYTHON_STEPS,
     "bench/*.py": {"wheel"},
     "tests/compare": {"wheel"},
     "*_test.cc": _CPP_STEPS,
     "fuzz": {"lint", "asan", "fuzz"},
     "tests/cluster/chaos.py": {"chaos"},
+    "tests/cluster/test_disk_faults.py": {"disk-faults"},
+    "tests/costs": set(),
     "tests/simulation/*.py": _SIMULATOR_STEPS,
 }
 

@@ -72,6 +72,12 @@ def test_a_result_counts_only_for_the_sources_that_it_checked(check, tmp_path):
     (tmp_path / "checkout/tests/cluster/chaos.py").write_text("pass")
     assert check("s3", "fuzz", "chaos", "simulate-1")[:2] == (0, ["chaos"])
 
+    assert check("disk-faults")[0] == 0
+    (tmp_path / "checkout/tests/cluster/test_disk_faults.py").write_text("pass")
+    (tmp_path / "checkout/tests/costs").mkdir()
+    (tmp_path / "checkout/tests/costs/budgets.toml").write_text("[search]")
+    assert check("s3", "fuzz", "chaos", "disk-faults")[:2] == (0, ["test-disk-faults"])
+
     (tmp_path / "checkout" / "main.cc").write_text("int main() {}")
     status, ran, table = check("lint")
     assert (status, ran) == (0, ["lint"])
