@@ -137,7 +137,7 @@ def traced(binary, tmp_path_factory):
 
 
 def check_costs(traced, name, threads, make_requests):
-    """Sends `make_requests(round)` in several rounds, and compares the cheapest with the budget."""
+    """Sends `make_requests(round)` in several rounds, and compares their costs with the budget."""
     server, callgrind = traced
 
     def count(function, *arguments):
@@ -156,15 +156,16 @@ def check_costs(traced, name, threads, make_requests):
         rounds.append(
             {key: (busy[key] - idle[key] * busy_s / idle_s) / len(requests) for key in busy}
         )
-    costs = {key: min(each[key] for each in rounds) for key in BUDGETS[name]}
-    print(f"\n{name}: " + ", ".join(f"{count:,.1f} {key}" for key, count in costs.items()))
+    # Background work raises a round's counts. A stall lowers them, because idle work that the
+    # server never did is subtracted. So only a bound that every round misses is a failure.
+    print()
     for key, entry in BUDGETS[name].items():
-        message = f"{name} takes {costs[key]:,.1f} {key}, and its budget is {entry['budget']:,}"
-        assert costs[key] <= entry["budget"] + entry["noise"], (
-            f"{message}: see {callgrind.directory}"
-        )
+        low, *_, high = sorted(each[key] for each in rounds)
+        message = f"{name} takes {low:,.1f} to {high:,.1f} {key}; its budget is {entry['budget']:,}"
+        print(message)
+        assert low <= entry["budget"] + entry["noise"], f"{message}: see {callgrind.directory}"
         # A count far below its budget would leave room for an unnoticed loss.
-        assert costs[key] >= 0.9 * entry["budget"] - 2 * entry["noise"], f"{message}: lower it"
+        assert high >= 0.9 * entry["budget"] - 2 * entry["noise"], f"{message}: lower it"
 
 
 @pytest.mark.parametrize("name", ["search", "filtered_search"])
