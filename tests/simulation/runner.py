@@ -26,6 +26,7 @@ SEED_PERIOD = 8
 # Those for "ivf" run it too, and create every collection with IVF indexes.
 SCENARIOS = {"clocks": (0, clocks), "ivf": (2, None), "recovery": (4, recovery)}
 DIVERGENCE_LOG = "data differs from the majority's"
+STORE_DAMAGE_LOG = re.compile(r" fault .*shards/shard-(\d+)-r(\d+)/[^/]+/store/")
 
 # `failure` is a message, and `trace_path` is set if the trace was written. `marks` are the coverage
 # marks that the run reached.
@@ -82,9 +83,15 @@ def _start_worker(cores):
 
 
 def _check_no_divergence(trace):
-    """The cluster repairs a replica that differs, but only a disk that lies excuses one."""
+    """The cluster repairs a replica that differs, but only a disk fault excuses one.
+
+    A replica with a damaged store fails its verification, which counts as a difference.
+    """
+    damaged = set()
     for line in itertools.takewhile(lambda line: "lies_about" not in line, trace):
-        if DIVERGENCE_LOG in line:
+        if damage := STORE_DAMAGE_LOG.search(line):
+            damaged.add(f"replica {damage[2]} of shard {damage[1]} ")
+        if DIVERGENCE_LOG in line and not any(replica in line for replica in damaged):
             raise Failure(line)
 
 
