@@ -308,6 +308,11 @@ class Faults:
             return
         logs = [path for path in files if path.suffix == ".log"]
         path = rng.choice(rng.choice([files, logs or files]))
+        if path.stem == "identity":
+            # A node that loses both copies needs an operator.
+            copies = [path.with_suffix(suffix) for suffix in ("", ".copy")]
+            if len({copy.exists() and copy.read_bytes() for copy in copies}) > 1:
+                return
         size = path.stat().st_size
         offset = rng.choice([rng.randrange(size), (size - 1) // SECTOR_BYTES * SECTOR_BYTES])
         damage = rng.choice(["flipping a bit", "zeroing a sector", "truncating"])
