@@ -11,7 +11,8 @@
 namespace vectron::placement {
 namespace {
 
-// Returns nullopt while the creation is in progress.
+// Returns nullopt while the creation is in progress. It has been committed, so the only error is
+// OUTCOME_UNKNOWN: any other would tell the caller that the call had no effect.
 std::optional<StatusOr<cluster::CollectionInfo>> CreationOutcome(const std::string& name,
                                                                  CollectionId id, bool expired,
                                                                  const Catalog& catalog,
@@ -19,8 +20,9 @@ std::optional<StatusOr<cluster::CollectionInfo>> CreationOutcome(const std::stri
                                                                  TimePoint now) {
   const auto found = catalog.collections.find(name);
   if (found == catalog.collections.end() || found->second.id != id) {
-    return MakeError(Reason::kCollectionNotFound,
-                     fmt::format("collection '{}' was dropped while it was being created", name));
+    return MakeError(
+        Reason::kOutcomeUnknown,
+        fmt::format("collection '{}' was created, but was dropped before it was ready", name));
   }
   const std::vector<cluster::ShardInfo>& shards = found->second.shards;
   const auto leaderless_shard = std::find_if(shards.begin(), shards.end(), [&](const auto& shard) {

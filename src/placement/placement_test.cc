@@ -225,7 +225,10 @@ TEST_F(PlacementTest, DropWithoutAQuorumNeedsForce) {
   EXPECT_TRUE(IsFenceNotCommitted(Drop("a").status()));
   EXPECT_TRUE(Map()->collections.contains("a"));
   EXPECT_TRUE(Submit(cluster::ForceDropCollection{"a"}).ok());
-  EXPECT_EQ(ReasonOf(created.get().status()), Reason::kCollectionNotFound);
+  // The collection did exist, so the creation must not report that it had no effect.
+  const Status creation = created.get().status();
+  EXPECT_EQ(ReasonOf(creation), Reason::kOutcomeUnknown);
+  EXPECT_NE(creation.message().find("was dropped"), std::string::npos) << creation;
 }
 
 TEST_F(PlacementTest, RemovingAnAliasWithoutAQuorumNeedsForce) {
@@ -302,15 +305,13 @@ TEST_F(PlacementTest, ConcurrentCreatesAndDropsAreConsistent) {
         const std::string name = "c" + std::to_string(n);
         if ((t + i) % 2 == 0) {
           const auto info = Create(Config(name, 1), milliseconds(1));
-          // Shards never get a leader here, so Create returns an error even if it created the
-          // collection: kOutcomeUnknown, or kCollectionNotFound if another thread dropped it.
+          // Shards never get a leader here, so Create returns kOutcomeUnknown if it created the
+          // collection.
           const Reason reason = ReasonOf(info.status());
           EXPECT_TRUE(reason == Reason::kOutcomeUnknown || reason == Reason::kCollectionExists ||
-                      reason == Reason::kCollectionNotFound || reason == Reason::kDeadlineExceeded)
+                      reason == Reason::kDeadlineExceeded)
               << info.status();
-          if (reason == Reason::kOutcomeUnknown || reason == Reason::kCollectionNotFound) {
-            ++creates_minus_drops[n];
-          }
+          if (reason == Reason::kOutcomeUnknown) ++creates_minus_drops[n];
         } else if (Submit(cluster::ForceDropCollection{name}).ok()) {
           --creates_minus_drops[n];
         }
