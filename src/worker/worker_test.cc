@@ -493,6 +493,19 @@ TEST_F(WorkerTest, WritesStopWhileTheDiskIsNearlyFull) {
   EXPECT_TRUE(Upsert(16, {MakePoint(1)}).ok());
 }
 
+// Waits for as long as indexing makes progress, and returns the number of indexed vectors. Indexing
+// has a low priority, so it can take minutes under a sanitizer on a busy machine.
+uint64_t WaitForIndexing(Worker& worker, const cluster::CountRequest& request) {
+  const auto stats = [&] {
+    const auto count = [&](auto done) { worker.Count(request, std::move(done)); };
+    return SyncCall<cluster::CountResponse>(count).value().stats;
+  };
+  while (const uint64_t backlog = stats().unindexed_vector_count) {
+    if (!Eventually([&] { return stats().unindexed_vector_count < backlog; })) break;
+  }
+  return stats().indexed_vector_count;
+}
+
 TEST_F(WorkerTest, InsertsAreRejectedWhileIndexingBacklogIsFull) {
   options_.unindexed_scan_max = std::chrono::microseconds(1);
   StartWith({Collection("a", {16})});
@@ -505,6 +518,7 @@ TEST_F(WorkerTest, InsertsAreRejectedWhileIndexingBacklogIsFull) {
   // Deletes do not add to the backlog and are accepted. Reads still work.
   EXPECT_TRUE(Write({RouteTo(16), {}, DeletePoints{{PointId(uint64_t{3})}}, kNoDeadline}).ok());
   EXPECT_EQ(*Count(16), 2'999u);
+  EXPECT_EQ(WaitForIndexing(*worker_, {RouteTo(16), {}}), 2'999u);
   ASSERT_TRUE(Eventually([&] { return Upsert(16, {MakePoint(3)}).ok(); }));
 }
 
@@ -760,13 +774,7 @@ TEST_F(WorkerTest, IndexingCatchesUpAfterWrites) {
     for (uint64_t i = 0; i < 100; ++i) points.push_back(MakePoint(batch * 100 + i));
     ASSERT_TRUE(Upsert(16, std::move(points)).ok());
   }
-  ASSERT_TRUE(Eventually([&] {
-    const auto count = SyncCall<cluster::CountResponse>([&](auto done) {
-      worker_->Count({RouteTo(16), {}}, std::move(done));
-    });
-    return count.ok() && count->stats.unindexed_vector_count == 0 &&
-           count->stats.indexed_vector_count == 2000;
-  }));
+  EXPECT_EQ(WaitForIndexing(*worker_, {RouteTo(16), {}}), 2'000u);
 }
 
 }  // namespace
