@@ -503,6 +503,7 @@ uint64_t WaitForIndexing(Worker& worker, const cluster::CountRequest& request) {
   while (const uint64_t backlog = stats().unindexed_vector_count) {
     if (!Eventually([&] { return stats().unindexed_vector_count < backlog; })) break;
   }
+  EXPECT_EQ(stats().unindexed_vector_count, 0u) << "indexing has stalled";
   return stats().indexed_vector_count;
 }
 
