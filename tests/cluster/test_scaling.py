@@ -97,6 +97,19 @@ def test_results_do_not_depend_on_the_shards(make_cluster):
     assert answers() == expected
 
 
+def test_verify_covers_all_points_while_shards_are_replaced(cluster):
+    node = cluster.nodes[0]
+    create(node, 2_000)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        for shards in (5, 2, 4, 1):
+            resharding = pool.submit(reshard, node, shards)
+            while not resharding.done():
+                compared = node.admin("verify")["shards"]
+                # A point counts twice if both its old and its new shard were compared.
+                assert sum(shard["replicas"][0]["points"] for shard in compared) >= 2_000
+            resharding.result()
+
+
 def test_conditional_increments_are_applied_once(cluster):
     create(cluster.nodes[0], 0)
     counter = {"id": 1, "vector": {}, "payload": {"n": 0}}

@@ -16,6 +16,10 @@ namespace {
 
 using VerifiedReplica = v1::VerifyShardResponse::Replica;
 
+// Bound each wait for the placement driver.
+constexpr int kStatusPollCount = 20;
+constexpr std::chrono::milliseconds kStatusPollPeriod{500};
+
 enum class Outcome { kEqual, kIncomplete, kDifferent };
 
 // Returns kDifferent if two replicas returned different hashes, or if a replica reports corruption.
@@ -47,13 +51,79 @@ const char* OutcomeName(Outcome outcome) {
   return "unknown";
 }
 
-StatusOr<v1::VerifyShardResponse> CallVerifyShard(const AdminOptions& options,
-                                                  const std::string& collection, uint64_t shard,
-                                                  Client* client) {
-  v1::VerifyShardRequest request;
-  request.set_collection(collection);
-  request.set_shard_id(shard);
-  return client->Call<v1::VerifyShardResponse>("VerifyShard", request, options.timeout());
+// Compares each of `groups` that has no result in `shards` yet, and appends its result.
+void CompareRemaining(const AdminOptions& options, std::vector<const v1::GroupStatus*> groups,
+                      Client* client, std::vector<ShardComparison>* shards) {
+  std::erase_if(groups, [&](const v1::GroupStatus* group) {
+    return std::any_of(shards->begin(), shards->end(),
+                       [&](const auto& done) { return done.shard == group->shard_id(); });
+  });
+  StatusLine line;
+  for (size_t i = 0; i < groups.size(); ++i) {
+    ShardComparison shard{groups[i]->collection(), groups[i]->shard_id(), {}};
+    line.Show(fmt::format("verifying shard {} of '{}' ({} of {} remaining)", shard.shard,
+                          shard.collection, groups.size() - i, groups.size()));
+    v1::VerifyShardRequest request;
+    request.set_collection(shard.collection);
+    request.set_shard_id(shard.shard);
+    auto result = client->Call<v1::VerifyShardResponse>("VerifyShard", request, options.timeout());
+    if (result.ok()) {
+      shard.response = *std::move(result);
+    } else {
+      shard.failure = result.status().ToString();
+    }
+    shards->push_back(std::move(shard));
+  }
+}
+
+// Returns null if `status` does not list the shard.
+const v1::GroupStatus* FindGroup(const v1::ClusterStatusResponse& status, uint64_t shard) {
+  for (const v1::GroupStatus& group : status.groups()) {
+    if (group.shard_id() == shard) return &group;
+  }
+  return nullptr;
+}
+
+// Returns true if the shard is still listed, but the targets of its resharding are taking over.
+bool IsBeingReplaced(const v1::ClusterStatusResponse& status, uint64_t shard) {
+  for (const v1::ReshardingStatus& resharding : status.reshardings()) {
+    const auto& sources = resharding.source_shard_ids();
+    if (std::find(sources.begin(), sources.end(), shard) != sources.end())
+      return resharding.stage() == v1::ReshardingStatus::STAGE_SWITCHING;
+  }
+  return false;
+}
+
+// If comparisons are incomplete because a split, merge or drop has removed their shards, discards
+// them, updates `status` and returns true. The caller must then compare the shards' successors.
+bool DiscardRemovedShards(const AdminOptions& options, Client* client,
+                          v1::ClusterStatusResponse* status, std::vector<ShardComparison>* shards) {
+  std::vector<uint64_t> incomplete;
+  for (const ShardComparison& shard : *shards) {
+    if (OutcomeOf(shard.response) == Outcome::kIncomplete) incomplete.push_back(shard.shard);
+  }
+  if (incomplete.empty()) return false;
+  StatusOr<v1::ClusterStatusResponse> newer;
+  for (int i = 0; i < kStatusPollCount; ++i) {
+    newer = FetchStatus(options, client);
+    if (!newer.ok() || !newer->placement_error().empty()) return false;
+    const auto is_being_replaced = [&](uint64_t shard) { return IsBeingReplaced(*newer, shard); };
+    if (std::none_of(incomplete.begin(), incomplete.end(), is_being_replaced)) break;
+    SystemRuntime().SleepFor(kStatusPollPeriod);
+  }
+  const auto is_removed = [&](const ShardComparison& shard) {
+    return OutcomeOf(shard.response) == Outcome::kIncomplete &&
+           FindGroup(*newer, shard.shard) == nullptr;
+  };
+  if (std::erase_if(*shards, is_removed) == 0) return false;
+  // A target may have been compared before it had all points.
+  std::erase_if(*shards, [&](const ShardComparison& shard) {
+    const v1::GroupStatus* group = FindGroup(*status, shard.shard);
+    return group != nullptr && group->is_resharding_target() &&
+           OutcomeOf(shard.response) != Outcome::kDifferent;
+  });
+  *status = *std::move(newer);
+  return true;
 }
 
 size_t CountWithOutcome(const std::vector<ShardComparison>& shards, Outcome outcome) {
@@ -85,14 +155,13 @@ std::vector<uint64_t> RebuiltNodesOf(const ShardComparison& shard,
 // The placement driver needs a few heartbeats to learn the hashes and act on them.
 void AwaitRepairs(const AdminOptions& options, Client* client,
                   std::vector<ShardComparison>* shards) {
-  constexpr int kPollCount = 20;
-  constexpr std::chrono::milliseconds kPollPeriod{500};
   const auto is_open = [](const ShardComparison& shard) {
     return OutcomeOf(shard.response) == Outcome::kDifferent && shard.rebuilt_nodes.empty() &&
            shard.response.replicas_size() > 1;
   };
-  for (int i = 0; i < kPollCount && std::any_of(shards->begin(), shards->end(), is_open); ++i) {
-    SystemRuntime().SleepFor(kPollPeriod);
+  for (int i = 0; i < kStatusPollCount && std::any_of(shards->begin(), shards->end(), is_open);
+       ++i) {
+    SystemRuntime().SleepFor(kStatusPollPeriod);
     const StatusOr<v1::ClusterStatusResponse> status = FetchStatus(options, client);
     if (!status.ok()) return;
     for (ShardComparison& shard : *shards) {
@@ -109,7 +178,7 @@ Status CompareReplicas(const AdminOptions& options, const std::string& collectio
   AdminOptions short_timeout_options = options;
   short_timeout_options.timeout_seconds =
       std::min(options.timeout_seconds, AdminOptions().timeout_seconds);
-  VECTRON_ASSIGN_OR_RETURN(const v1::ClusterStatusResponse status,
+  VECTRON_ASSIGN_OR_RETURN(v1::ClusterStatusResponse status,
                            FetchStatus(short_timeout_options, &client));
   std::string name;
   if (!collection.empty()) {
@@ -117,33 +186,18 @@ Status CompareReplicas(const AdminOptions& options, const std::string& collectio
                              ResolveAlias(short_timeout_options, status, collection, &client));
   }
   std::vector<ShardComparison> shards;
-  for (const v1::GroupStatus& group : status.groups()) {
-    if (group.collection().empty()) continue;
-    if (!name.empty() && group.collection() != name) continue;
-    if (shard != 0 && group.shard_id() != shard) continue;
-    shards.push_back({group.collection(), group.shard_id(), {}});
-  }
+  do {
+    std::vector<const v1::GroupStatus*> groups;
+    for (const v1::GroupStatus& group : status.groups()) {
+      if (group.collection().empty()) continue;
+      if (!name.empty() && group.collection() != name) continue;
+      if (shard == 0 || group.shard_id() == shard) groups.push_back(&group);
+    }
+    CompareRemaining(options, std::move(groups), &client, &shards);
+  } while (DiscardRemovedShards(short_timeout_options, &client, &status, &shards));
   if (shards.empty() && shard != 0)
     return InvalidArgument(fmt::format("shard {} does not exist", shard));
   if (shards.empty() && !collection.empty()) return CollectionNotFound(collection);
-  {
-    StatusLine line;
-    for (size_t i = 0; i < shards.size(); ++i) {
-      line.Show(fmt::format("verifying shard {} of '{}' ({} of {} remaining)", shards[i].shard,
-                            shards[i].collection, shards.size() - i, shards.size()));
-      auto comparison = CallVerifyShard(options, shards[i].collection, shards[i].shard, &client);
-      // The collection was dropped after the status was fetched.
-      if (ReasonOf(comparison.status()) == Reason::kCollectionNotFound) continue;
-      if (comparison.ok()) {
-        shards[i].response = *std::move(comparison);
-      } else {
-        shards[i].failure = comparison.status().ToString();
-      }
-    }
-  }
-  std::erase_if(shards, [](const auto& compared) {
-    return compared.response.replicas().empty() && compared.failure.empty();
-  });
   AwaitRepairs(short_timeout_options, &client, &shards);
   fmt::print("{}", options.json ? ComparisonJson(shards) : ComparisonText(shards));
   return ComparisonStatus(shards);

@@ -22,7 +22,8 @@ struct ShardComparison {
 // and prints the results. If `collection` is non-empty, only its shards are compared. If `shard` is
 // non-zero, only that shard is compared. Returns CORRUPTION if any replicas differ or are corrupt,
 // and UNAVAILABLE if any could not be compared. The cluster rebuilds a replica that differs from
-// the majority (ADR 95), so this waits a few seconds to report whether it does.
+// the majority (ADR 95), so this waits a few seconds to report whether it does. If a shard is
+// split or merged before its turn, its successors are compared instead.
 Status CompareReplicas(const AdminOptions& options, const std::string& collection, uint64_t shard);
 
 std::string ComparisonText(const std::vector<ShardComparison>& shards);
