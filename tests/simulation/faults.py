@@ -308,7 +308,7 @@ class Faults:
             return
         logs = [path for path in files if path.suffix == ".log"]
         path = rng.choice(rng.choice([files, logs or files]))
-        if not _is_repairable(path, node.directory / "data"):
+        if not _is_repairable(path, node.disk.root):
             return
         size = path.stat().st_size
         offset = rng.choice([rng.randrange(size), (size - 1) // SECTOR_BYTES * SECTOR_BYTES])
