@@ -20,6 +20,7 @@ from simulation.cluster import Cluster
 from simulation.world import SECOND, Failure, World
 
 ADDR_NO_RANDOMIZE = 0x40000
+EXIT_RETRY_S = 0.1
 SOURCE = pathlib.Path(__file__).resolve().parents[2] / "src"
 # What a seed runs, by its remainder. Those of the other remainders run scenario.py.
 SEED_PERIOD = 8
@@ -61,8 +62,7 @@ def run_seeds(build, seeds, job_count, traces, planted_bug=""):
         print("cannot turn off address randomization; seeds may not repeat", file=sys.stderr)
     _, file_count_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (file_count_max, file_count_max))
-    for number in (signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, lambda number, _: sys.exit(128 + number))  # so that all is cleaned up
+    exit_on_signals()
     cores = multiprocessing.SimpleQueue()
     for core in itertools.islice(itertools.cycle(os.sched_getaffinity(0)), job_count):
         cores.put(core if job_count > 1 else ctypes.CDLL(None).sched_getcpu())
@@ -74,6 +74,25 @@ def run_seeds(build, seeds, job_count, traces, planted_bug=""):
             _run_seed, build.resolve(), scratch, traces, len(seeds) == 1, planted_bug
         )
         yield from pool.imap(run, seeds)
+
+
+def exit_on_signals():
+    """Makes SIGTERM and SIGHUP raise SystemExit, so that all is cleaned up.
+
+    Python discards an exception in a finalizer, and a pool signals a worker only once before it
+    waits for it. So a timer repeats an exit that was discarded.
+    """
+
+    def repeat_exit(discarded):
+        if discarded.exc_type is not SystemExit:
+            return sys.__unraisablehook__(discarded)
+        status = discarded.exc_value.code
+        signal.signal(signal.SIGALRM, lambda *_: sys.exit(status))
+        signal.setitimer(signal.ITIMER_REAL, EXIT_RETRY_S)
+
+    sys.unraisablehook = repeat_exit
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda number, _: sys.exit(128 + number))
 
 
 def _start_worker(cores):

@@ -7,6 +7,17 @@ import subprocess
 import sys
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
+SIGNAL_IN_FINALIZER = """
+import signal, time, weakref
+from simulation import runner
+
+runner.exit_on_signals()
+try:
+    weakref.finalize(set(), signal.raise_signal, signal.SIGTERM)
+    time.sleep(30)
+except SystemExit as error:
+    print(error.code)
+"""
 
 
 def python(*arguments):
@@ -36,3 +47,7 @@ def test_seeds_pass_reach_every_mark_and_repeat_in_another_process(binary):
 
 def test_the_planted_bugs_still_fit_the_source():
     python("-c", "from simulation import planted_bugs; planted_bugs.planted_sources()")
+
+
+def test_a_signal_that_arrives_in_a_finalizer_ends_the_process():
+    assert python("-c", SIGNAL_IN_FINALIZER) == "143\n"
