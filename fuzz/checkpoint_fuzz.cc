@@ -12,9 +12,9 @@
 #include "base/random.h"
 #include "base/runtime.h"
 #include "fuzz_target.h"
-#include "index/checkpoint/checkpoint_format.h"
-#include "index/vector_index.h"
-#include "index/vector_source.h"
+#include "index/common/vector_source.h"
+#include "index/hnsw/checkpoint/checkpoint_format.h"
+#include "index/hnsw/hnsw.h"
 
 // Property: any checkpoint file that loads successfully yields a working index.
 //
@@ -64,8 +64,8 @@ class GeneratedVectors final : public VectorSource {
   const bool is_integral_;
 };
 
-IndexOptions OptionsOf(uint8_t option_bits) {
-  IndexOptions options{.runtime = &vectron::SystemRuntime()};
+HnswOptions OptionsOf(uint8_t option_bits) {
+  HnswOptions options{.runtime = &vectron::SystemRuntime()};
   options.metric = vectron::kMetrics[option_bits / 2 % 4];
   options.quantization = kQuantizations[(option_bits >> kQuantizationShift) % 4];
   // Low-bit codes need more than 64 dimensions.
@@ -127,7 +127,7 @@ std::string WithValidHashes(std::string file) {
   return file;
 }
 
-void CheckIndexWorks(VectorIndex& index, uint8_t option_bits) {
+void CheckIndexWorks(Hnsw& index, uint8_t option_bits) {
   std::vector<float> query(index.options().dimension);
   if (index.NeedsVectors()) {
     index.ForEachLive([&](Slot slot, uint64_t label) {
@@ -174,7 +174,7 @@ void CheckIndexWorks(VectorIndex& index, uint8_t option_bits) {
 
   MemoryFile resaved("");
   VECTRON_CHECK(index.WriteCheckpoint(*index.TakeSnapshot(), resaved.path(), 0).ok());
-  const auto copy = VectorIndex::Load(index.options(), resaved.path());
+  const auto copy = Hnsw::Load(index.options(), resaved.path());
   VECTRON_CHECK(copy.ok() && (*copy)->Stats().live_count == index.Stats().live_count);
 }
 
@@ -182,7 +182,7 @@ void CheckIndexWorks(VectorIndex& index, uint8_t option_bits) {
 // `count` vectors and deletes all after the first `kept_count`. A large `count` trains the
 // quantizer, and a small `kept_count` keeps the checkpoint small.
 std::string CheckpointOf(uint8_t option_bits, size_t count, size_t kept_count) {
-  const auto index = VectorIndex::Create(OptionsOf(option_bits));
+  const auto index = Hnsw::Create(OptionsOf(option_bits));
   VECTRON_CHECK(index.ok());
   std::vector<float> vector((*index)->options().dimension);
   std::vector<Slot> slots;
@@ -205,7 +205,7 @@ void FuzzOne(std::string_view input) {
   if (input.size() < 2) return;
   const std::string content(input.substr(2));
   const MemoryFile file(input[1] % 8 == 0 ? content : WithValidHashes(content));
-  const auto index = VectorIndex::Load(OptionsOf(static_cast<uint8_t>(input[0])), file.path());
+  const auto index = Hnsw::Load(OptionsOf(static_cast<uint8_t>(input[0])), file.path());
   if (index.ok()) CheckIndexWorks(**index, static_cast<uint8_t>(input[0]));
 }
 

@@ -12,17 +12,17 @@
 namespace vectron::bench {
 
 Contender BuildVectron(const BuildOptions& options, const DataSet& data,
-                       std::shared_ptr<index::VectorIndex>* index) {
-  index::IndexOptions index_options{.runtime = &SystemRuntime()};
+                       std::shared_ptr<index::Hnsw>* index) {
+  index::HnswOptions index_options{.runtime = &SystemRuntime()};
   index_options.dimension = static_cast<uint32_t>(data.dimension);
   index_options.metric = data.metric;
   index_options.quantization = options.quantization;
   index_options.m = options.m;
   index_options.ef_construction = options.ef_construction;
   if (!options.scan_small_indexes) index_options.full_scan_threshold_components = 0;
-  auto created = index::VectorIndex::Create(index_options);
+  auto created = index::Hnsw::Create(index_options);
   VECTRON_CHECK_OK(created);
-  const std::shared_ptr<index::VectorIndex> built = std::move(created).value();
+  const std::shared_ptr<index::Hnsw> built = std::move(created).value();
 
   Contender result{.name = "vectron"};
   const double start = Seconds(options.clock_type);
@@ -35,7 +35,7 @@ Contender BuildVectron(const BuildOptions& options, const DataSet& data,
     }
   });
   result.build_seconds = Seconds(options.clock_type) - start;
-  const index::IndexStats stats = built->Stats();
+  const index::SlotStats stats = built->Stats();
   const auto count = static_cast<double>(data.count());
   result.bytes_per_vector = static_cast<double>(stats.memory_bytes + stats.cached_bytes) / count;
   result.hot_bytes_per_vector = static_cast<double>(stats.memory_bytes) / count;

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "data_set.h"
-#include "index/vector_index.h"
+#include "index/hnsw/hnsw.h"
 #include "model/collection.h"
 #include "stopwatch.h"
 
@@ -67,7 +67,7 @@ struct Contender {
 
 // Builds a Vectron index. `index` receives shared ownership of it.
 Contender BuildVectron(const BuildOptions& options, const DataSet& data,
-                       std::shared_ptr<index::VectorIndex>* index);
+                       std::shared_ptr<index::Hnsw>* index);
 // Builds an index with the system's hnswlib package.
 Contender BuildHnswlib(const BuildOptions& options, const DataSet& data);
 

@@ -132,7 +132,7 @@ std::shared_ptr<const index::VectorSource> MakeVectorSource(const DataSet& data)
   return std::make_shared<Source>(data);
 }
 
-void ComputeGroundTruth(const index::VectorIndex& index, DataSet* data) {
+void ComputeGroundTruth(const index::Hnsw& index, DataSet* data) {
   index::SearchOptions search;
   search.k = data->k;
   search.exact = true;
@@ -146,7 +146,7 @@ void ComputeGroundTruth(const index::VectorIndex& index, DataSet* data) {
   }
 }
 
-void FindOutliers(const index::VectorIndex& index, DataSet* data) {
+void FindOutliers(const index::Hnsw& index, DataSet* data) {
   constexpr size_t kSampleSize = 2000;
   constexpr size_t kOutlierCount = 100;
   // An outlier is a vector that is far from its nearest neighbor. The inner product is not a

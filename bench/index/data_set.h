@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/error.h"
-#include "index/vector_index.h"
+#include "index/hnsw/hnsw.h"
 #include "model/collection.h"
 #include "texmex.h"
 
@@ -60,10 +60,10 @@ StatusOr<DataSet> MakeDataSet(const std::string& kind, size_t count, size_t quer
 std::shared_ptr<const index::VectorSource> MakeVectorSource(const DataSet& data);
 
 // Fills `data->truth` by exact searches on `index`, whose labels must be row numbers.
-void ComputeGroundTruth(const index::VectorIndex& index, DataSet* data);
+void ComputeGroundTruth(const index::Hnsw& index, DataSet* data);
 // Samples a few thousand vectors, and fills `data->outliers` with those that are farthest from
 // their nearest neighbor in `index`. Does nothing if the metric is the dot product.
-void FindOutliers(const index::VectorIndex& index, DataSet* data);
+void FindOutliers(const index::Hnsw& index, DataSet* data);
 
 // Returns the distance to the k-th true neighbor of each query. Any result within that distance
 // counts as correct.

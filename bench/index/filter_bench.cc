@@ -20,8 +20,8 @@
 #include "base/thread.h"
 #include "data_set.h"
 #include "filter_sets.h"
+#include "index/hnsw/hnsw.h"
 #include "index/kernels/kernels.h"
-#include "index/vector_index.h"
 #include "stopwatch.h"
 
 namespace vectron::bench {
@@ -47,7 +47,7 @@ constexpr double kRecallMin = 0.95;
 constexpr double kLatencyRatioMax = 1.2;
 
 // Fills the cache of a loaded `index`. Returns false unless the index was built from `data`.
-bool RestoreVectors(const DataSet& data, index::VectorIndex* index) {
+bool RestoreVectors(const DataSet& data, index::Hnsw* index) {
   bool matches = index->Stats().live_count == data.count();
   index->ForEachLive([&](index::Slot slot, uint64_t label) {
     matches = matches && label < data.count() &&
@@ -62,19 +62,19 @@ bool RestoreVectors(const DataSet& data, index::VectorIndex* index) {
 }
 
 // Loads the checkpoint if it exists. Otherwise builds the index and writes the checkpoint.
-StatusOr<std::unique_ptr<index::VectorIndex>> LoadOrBuild(const Arguments& arguments,
-                                                          const DataSet& data) {
-  index::IndexOptions options{.runtime = &SystemRuntime()};
+StatusOr<std::unique_ptr<index::Hnsw>> LoadOrBuild(const Arguments& arguments,
+                                                   const DataSet& data) {
+  index::HnswOptions options{.runtime = &SystemRuntime()};
   options.dimension = static_cast<uint32_t>(data.dimension);
   options.vector_source = MakeVectorSource(data);
   struct stat stat {};
   if (!arguments.checkpoint.empty() && ::stat(arguments.checkpoint.c_str(), &stat) == 0) {
-    VECTRON_ASSIGN_OR_RETURN(auto index, index::VectorIndex::Load(options, arguments.checkpoint));
+    VECTRON_ASSIGN_OR_RETURN(auto index, index::Hnsw::Load(options, arguments.checkpoint));
     if (RestoreVectors(data, index.get())) return index;
     return InvalidArgument(
         fmt::format("{} was not built from {}", arguments.checkpoint, arguments.files.base));
   }
-  VECTRON_ASSIGN_OR_RETURN(auto index, index::VectorIndex::Create(options));
+  VECTRON_ASSIGN_OR_RETURN(auto index, index::Hnsw::Create(options));
   for (size_t i = 0; i < data.count(); ++i) {
     VECTRON_RETURN_IF_ERROR(index->Put({data.Row(i), data.dimension}, i).status());
   }
@@ -98,7 +98,7 @@ using PlanResults = std::array<PlanResult, kPlanCount>;
 // Measures one combination of match layout and selectivity.
 class Measurement {
  public:
-  Measurement(const Arguments& arguments, const index::VectorIndex& index, const DataSet& data,
+  Measurement(const Arguments& arguments, const index::Hnsw& index, const DataSet& data,
               const FilterSets& filters)
       : arguments_(arguments), index_(index), data_(data), filters_(filters) {}
 
@@ -181,7 +181,7 @@ class Measurement {
   }
 
   const Arguments& arguments_;
-  const index::VectorIndex& index_;
+  const index::Hnsw& index_;
   const DataSet& data_;
   const FilterSets& filters_;
   mutable std::vector<std::vector<index::Hit>> truth_;  // Computed lazily.

@@ -73,19 +73,18 @@ double Median(std::vector<double> values) {
 
 // Times writing and loading a checkpoint. The load is mostly served from the page cache.
 StatusOr<CheckpointTimes> MeasureCheckpoint(const Arguments& arguments, const DataSet& data,
-                                            index::VectorIndex& index) {
+                                            index::Hnsw& index) {
   CheckpointTimes times;
   const double start = Seconds(ClockType::kWall);
   VECTRON_RETURN_IF_ERROR(index.WriteCheckpoint(*index.TakeSnapshot(), arguments.checkpoint, 0));
   times.write_seconds = Seconds(ClockType::kWall) - start;
   times.size_bytes = std::filesystem::file_size(arguments.checkpoint);
-  index::IndexOptions options = index.options();
+  index::HnswOptions options = index.options();
   options.vector_source = MakeVectorSource(data);
   std::vector<double> seconds;
   for (int round = 0; round < arguments.rounds; ++round) {
     const double load_start = Seconds(ClockType::kWall);
-    VECTRON_ASSIGN_OR_RETURN(const auto loaded,
-                             index::VectorIndex::Load(options, arguments.checkpoint));
+    VECTRON_ASSIGN_OR_RETURN(const auto loaded, index::Hnsw::Load(options, arguments.checkpoint));
     if (loaded->NeedsVectors()) {
       index.ForEachLive([&](index::Slot slot, uint64_t label) {
         loaded->RestoreVector(slot, {data.Row(label), data.dimension});
@@ -263,7 +262,7 @@ StatusOr<IndexReport> Measure(const Arguments& arguments, const DataSetSource& s
   fmt::print("{}: {} vectors, {} queries, {} dimensions, {}; isa: {}\n", report.name,
              report.vectors, report.queries, report.dimension, report.metric, report.isa);
   std::fflush(stdout);
-  std::shared_ptr<index::VectorIndex> vectron_index;
+  std::shared_ptr<index::Hnsw> vectron_index;
   report.contenders.push_back(BuildVectron(arguments.build, data, &vectron_index));
   fmt::print("vectron built in {:.2f} s\n", report.contenders[0].build_seconds);
   std::fflush(stdout);

@@ -16,10 +16,10 @@ inline constexpr char kTestConfigVariable[] = "VECTRON_TEST_SMALL_THRESHOLDS";
 // test_config.cc.
 struct TestConfig {
   uint64_t full_scan_threshold_components;  // index::IndexOptions
-  uint64_t filtered_scan_cost_factor;       // index/search/search_plan.cc
+  uint64_t filtered_scan_cost_factor;       // index/hnsw/search/search_plan.cc
   uint64_t bulk_backlog_min;                // index::IndexOptions
-  uint64_t bulk_cell_size_min;              // index/bulk/candidate_search.cc
-  uint64_t train_count_min;                 // index/code_store.cc
+  uint64_t bulk_cell_size_min;              // index/hnsw/bulk/candidate_search.cc
+  uint64_t train_count_min;                 // index/hnsw/code_store.cc
   uint64_t ivf_list_size_max;               // index::IvfContext
   uint64_t ivf_buffer_bytes;                // shard/index/ivf_index.cc
 

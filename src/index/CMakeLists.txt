@@ -1,30 +1,52 @@
 vectron_library(vectron_index
   SOURCES
-    bulk/bulk_builder.cc
-    bulk/candidate_search.cc
-    bulk/distance_matrix.cc
-    checkpoint/checkpoint_file.cc
-    checkpoint/checkpoint_reader.cc
-    checkpoint/checkpoint_writer.cc
-    checkpoint/rate_limited_file.cc
-    checkpoint/spanning_tree_restorer.cc
-    checkpoint/vector_restorer.cc
-    quantization_noise.cc
-    code_store.cc
-    components.cc
-    external_vectors.cc
-    filter/filtered_graph_search.cc
-    filter/slot_filter.cc
-    free_slots.cc
-    graph/consolidator.cc
-    graph/graph.cc
-    graph/entry_points.cc
-    graph/graph_builder.cc
-    graph/neighbor_selector.cc
-    graph/graph_search.cc
-    graph/remaining_candidates.cc
-    hnsw_index.cc
-    index_core.cc
+    common/components.cc
+    common/dot_product_scale.cc
+    common/example_search.cc
+    common/index_file.cc
+    common/live_numbers.cc
+    common/metric_space.cc
+    common/number_set.cc
+    common/page_cache.cc
+    common/quantizer.cc
+    common/rabitq_quantizer.cc
+    common/random_rotation.cc
+    common/rate_limited_file.cc
+    hnsw/bulk/bulk_builder.cc
+    hnsw/bulk/candidate_search.cc
+    hnsw/bulk/distance_matrix.cc
+    hnsw/checkpoint/checkpoint_file.cc
+    hnsw/checkpoint/checkpoint_reader.cc
+    hnsw/checkpoint/checkpoint_writer.cc
+    hnsw/checkpoint/spanning_tree_restorer.cc
+    hnsw/checkpoint/vector_restorer.cc
+    hnsw/code_store.cc
+    hnsw/external_vectors.cc
+    hnsw/filter/filtered_graph_search.cc
+    hnsw/filter/slot_filter.cc
+    hnsw/free_slots.cc
+    hnsw/graph/consolidator.cc
+    hnsw/graph/entry_points.cc
+    hnsw/graph/graph.cc
+    hnsw/graph/graph_builder.cc
+    hnsw/graph/graph_search.cc
+    hnsw/graph/neighbor_selector.cc
+    hnsw/graph/remaining_candidates.cc
+    hnsw/hnsw.cc
+    hnsw/index_core.cc
+    hnsw/memory/epoch.cc
+    hnsw/memory/slab.cc
+    hnsw/memory/slab_array.cc
+    hnsw/quantization_noise.cc
+    hnsw/search/full_scan.cc
+    hnsw/search/graph_example_search.cc
+    hnsw/search/low_bit_rescorer.cc
+    hnsw/search/quantization_error_model.cc
+    hnsw/search/search_plan.cc
+    hnsw/search/searcher.cc
+    hnsw/unindexed_queue.cc
+    hnsw/vector_space.cc
+    hnsw/vector_store.cc
     ivf/ivf_codes.cc
     ivf/ivf_files.cc
     ivf/ivf_search.cc
@@ -33,35 +55,14 @@ vectron_library(vectron_index
     ivf/ivf_writer.cc
     kernels/kernels.cc
     kernels/kernels_scalar.cc
-    memory/epoch.cc
-    memory/slab.cc
-    memory/slab_array.cc
-    metric_space.cc
     multi/multi_checkpoint.cc
-    multi/multi_index.cc
-    dot_product_scale.cc
-    postings/index_file.cc
-    postings/live_numbers.cc
+    multi/multivector_set.cc
     postings/max_score.cc
-    postings/number_set.cc
-    postings/page_cache.cc
     postings/posting_list.cc
     postings/postings.cc
     postings/segment.cc
     postings/segment_builder.cc
     postings/sparse_vector.cc
-    quantizer.cc
-    rabitq_quantizer.cc
-    random_rotation.cc
-    search/quantization_error_model.cc
-    search/example_search.cc
-    search/full_scan.cc
-    search/low_bit_rescorer.cc
-    search/search_plan.cc
-    search/searcher.cc
-    unindexed_queue.cc
-    vector_space.cc
-    vector_store.cc
   DEPS vectron_model roaring::roaring)
 
 # The index has loops that only -O3 vectorizes and unrolls.
@@ -85,34 +86,34 @@ endif()
 vectron_test(index_test
   OPTIMIZED
   SOURCES
-    bulk/bulk_builder_test.cc
-    bulk/distance_matrix_test.cc
-    checkpoint/checkpoint_test.cc
-    deletion_test.cc
-    filter/filter_test.cc
-    free_slots_test.cc
-    graph/candidate_pool_test.cc
-    graph/graph_test.cc
-    graph/entry_points_test.cc
-    graph/visited_test.cc
-    hnsw_index_test.cc
+    common/quantizer_test.cc
+    common/rabitq_quantizer_test.cc
+    hnsw/bulk/bulk_builder_test.cc
+    hnsw/bulk/distance_matrix_test.cc
+    hnsw/checkpoint/checkpoint_test.cc
+    hnsw/deletion_test.cc
+    hnsw/filter/filter_test.cc
+    hnsw/free_slots_test.cc
+    hnsw/graph/candidate_pool_test.cc
+    hnsw/graph/entry_points_test.cc
+    hnsw/graph/graph_test.cc
+    hnsw/graph/visited_test.cc
+    hnsw/hnsw_test.cc
+    hnsw/low_bit_index_test.cc
+    hnsw/magnitudes_test.cc
+    hnsw/reachability_test.cc
+    hnsw/recall_test.cc
+    hnsw/search/full_scan_test.cc
+    hnsw/search/graph_example_search_test.cc
+    hnsw/search/search_plan_test.cc
+    hnsw/search/search_test.cc
+    hnsw/vectors_on_disk_test.cc
     ivf/ivf_test.cc
     kernels/kernels_test.cc
-    low_bit_index_test.cc
-    magnitudes_test.cc
-    multi/multi_index_test.cc
+    multi/multivector_set_test.cc
     postings/postings_test.cc
-    quantizer_test.cc
-    rabitq_quantizer_test.cc
-    reachability_test.cc
-    recall_test.cc
-    search/example_search_test.cc
-    search/full_scan_test.cc
-    search/search_plan_test.cc
-    search/search_test.cc
     testing/fixtures.cc
     testing/synthetic_datasets.cc
-    vectors_on_disk_test.cc
   DEPS vectron_index roaring::roaring ZLIB::ZLIB
   SINGLE_THREADED
   SHARDS 4
@@ -121,11 +122,11 @@ vectron_test(index_test
 vectron_test(index_threads_test
   OPTIMIZED
   SOURCES
-    bulk/bulk_threads_test.cc
-    checkpoint/checkpoint_runs_test.cc
-    memory/epoch_test.cc
-    stress_test.cc
+    hnsw/bulk/bulk_threads_test.cc
+    hnsw/checkpoint/checkpoint_runs_test.cc
+    hnsw/memory/epoch_test.cc
+    hnsw/stress_test.cc
+    hnsw/vector_store_test.cc
     testing/fixtures.cc
-    vector_store_test.cc
   DEPS vectron_index ZLIB::ZLIB
   TIMEOUT 300)

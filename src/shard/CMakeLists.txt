@@ -70,7 +70,7 @@ vectron_test(shard_test
     index/stored_indexes_test.cc
     index/vector_change_test.cc
     index/vector_field_index_test.cc
-    index/vectors_on_disk_test.cc
+    index/hnsw/vectors_on_disk_test.cc
     read/field_values_test.cc
     read/filter_test.cc
     read/id_set_test.cc

@@ -14,7 +14,7 @@
 #include "base/memory_limit.h"
 #include "base/runtime.h"
 #include "base/thread_pool.h"
-#include "index/postings/page_cache.h"
+#include "index/common/page_cache.h"
 #include "shard/store/shard_descriptor.h"
 #include "storage/shared_resources.h"
 
@@ -68,7 +68,7 @@ struct ShardOptions {
 };
 
 // A tenant's search is exact if at most this many points match per unit of ef. A collection of that
-// size is scanned too (index/search/search_plan.cc).
+// size is scanned too (index/hnsw/search/search_plan.cc).
 inline constexpr uint64_t kExactMatchesPerEf = 32;
 
 // What a shard knows about a search of a dense field, once it has evaluated the filter.

@@ -155,14 +155,14 @@ BUGS = {
     ],
     "omit_links_to_new_node": [
         Edit(
-            "index/graph/graph_builder.cc",
+            "index/hnsw/graph/graph_builder.cc",
             "      AddLink(scorer, neighbor, l, slot, scratch);",
             "if (!BUG) OLD",
         ),
     ],
     "skip_graph_repair": [
         Edit(
-            "index/graph/consolidator.cc",
+            "index/hnsw/graph/consolidator.cc",
             "    repairs += phase_ == Phase::kReparent",
             "if (!BUG) OLD",
         ),

@@ -8,8 +8,7 @@
 #include <memory>
 #include <utility>
 
-#include "index/components.h"
-#include "index/postings/posting_list.h"
+#include "index/common/components.h"
 
 namespace vectron::index {
 namespace {

@@ -7,9 +7,9 @@
 #include <string_view>
 #include <vector>
 
-#include "index/metric_space.h"
-#include "index/postings/page_cache.h"
-#include "index/random_rotation.h"
+#include "index/common/metric_space.h"
+#include "index/common/page_cache.h"
+#include "index/common/random_rotation.h"
 
 // The geometry of an IVF index (ivf_tree.h). It works on *rows*: vectors that have been padded and
 // rotated, and scaled to unit length if the metric is cosine. Squares and products of rows are

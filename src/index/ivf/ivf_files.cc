@@ -14,8 +14,7 @@
 #include "base/budget.h"
 #include "base/coverage_mark.h"
 #include "base/logging.h"
-#include "index/checkpoint/rate_limited_file.h"
-#include "index/postings/posting_list.h"
+#include "index/common/rate_limited_file.h"
 
 namespace vectron::index {
 namespace {

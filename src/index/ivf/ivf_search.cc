@@ -10,10 +10,10 @@
 #include "base/budget.h"
 #include "base/coverage_mark.h"
 #include "base/interruptible_sort.h"
-#include "index/dot_product_scale.h"
+#include "index/common/dot_product_scale.h"
+#include "index/common/hit_order.h"
+#include "index/common/search_trace.h"
 #include "index/ivf/ivf_files.h"
-#include "index/search/hit_order.h"
-#include "index/search_trace.h"
 
 namespace vectron::index {
 namespace {

@@ -6,10 +6,10 @@
 #include <vector>
 
 #include "base/error.h"
+#include "index/common/example_search.h"
+#include "index/common/live_numbers.h"
+#include "index/common/search_options.h"
 #include "index/ivf/ivf_tree.h"
-#include "index/postings/live_numbers.h"
-#include "index/search/example_search.h"
-#include "index/vector_index.h"
 
 namespace vectron::index {
 
@@ -34,7 +34,7 @@ struct IvfScope {
   uint64_t vector_count = 0;            // The live numbers that have a vector.
 };
 
-// Like VectorIndex::Search. The labels of the hits are numbers, and their distances are always
+// Like Hnsw::Search. The labels of the hits are numbers, and their distances are always
 // exact. Ignores the options that refer to slots or to the graph.
 //
 // It reads the nearest lists until it has seen a number of points of the scope that is proportional
@@ -44,7 +44,7 @@ struct IvfScope {
 StatusOr<std::vector<Hit>> SearchIvf(const IvfState& state, const IvfScope& scope,
                                      std::span<const float> query, const SearchOptions& options);
 
-// Like the overload for a VectorIndex.
+// Like the overload for a Hnsw.
 StatusOr<std::vector<ScoredHit>> SearchByExamples(const IvfState& state, const IvfScope& scope,
                                                   const ExampleQuery& query,
                                                   const SearchOptions& options);

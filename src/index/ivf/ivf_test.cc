@@ -7,9 +7,9 @@
 #include <set>
 
 #include "base/runtime.h"
+#include "index/common/search_trace.h"
 #include "index/ivf/ivf_search.h"
 #include "index/ivf/ivf_updater.h"
-#include "index/search_trace.h"
 #include "index/testing/fixtures.h"
 #include "index/testing/synthetic_datasets.h"
 

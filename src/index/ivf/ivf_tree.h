@@ -11,10 +11,10 @@
 #include <utility>
 #include <vector>
 
+#include "index/common/index_file.h"
+#include "index/common/number_set.h"
+#include "index/common/vector_source.h"
 #include "index/ivf/ivf_codes.h"
-#include "index/postings/index_file.h"
-#include "index/postings/number_set.h"
-#include "index/vector_source.h"
 
 namespace vectron::index {
 

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "base/error.h"
+#include "index/common/live_numbers.h"
 #include "index/ivf/ivf_tree.h"
-#include "index/postings/live_numbers.h"
 
 namespace vectron::index {
 

@@ -6,8 +6,8 @@
 
 #include "base/error.h"
 #include "base/runtime.h"
-#include "index/checkpoint/rate_limited_file.h"
-#include "index/vector_index.h"
+#include "index/common/rate_limited_file.h"
+#include "index/common/search_options.h"
 
 namespace vectron::index {
 
@@ -19,9 +19,9 @@ struct DocumentEntry {
   uint64_t fingerprint;
 };
 
-// Writes the checkpoint of a MultiIndex, an index in which each document has several vectors (as in
-// ColBERT). Documents must be added in ascending order of their slot (internal id). The methods
-// return DISK_FULL or INTERNAL on failure.
+// Writes the checkpoint of a MultivectorSet, an index in which each document has several vectors
+// (as in ColBERT). Documents must be added in ascending order of their slot (internal id). The
+// methods return DISK_FULL or INTERNAL on failure.
 class MultiCheckpointWriter {
  public:
   MultiCheckpointWriter(const std::string& path, Runtime* runtime, uint64_t bytes_per_second_max)

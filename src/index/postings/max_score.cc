@@ -9,7 +9,7 @@
 
 #include "base/budget.h"
 #include "base/interruptible_sort.h"
-#include "index/search_trace.h"
+#include "index/common/search_trace.h"
 
 namespace vectron::index {
 namespace {

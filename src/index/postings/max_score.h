@@ -5,10 +5,10 @@
 #include <optional>
 #include <vector>
 
-#include "index/postings/live_numbers.h"
+#include "index/common/hit_order.h"
+#include "index/common/live_numbers.h"
+#include "index/common/search_options.h"
 #include "index/postings/posting_cursor.h"
-#include "index/search/hit_order.h"
-#include "index/vector_index.h"
 
 namespace vectron::index {
 

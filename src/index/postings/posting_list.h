@@ -3,13 +3,13 @@
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <cstring>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "index/postings/number_set.h"
+#include "index/common/index_file.h"
+#include "index/common/number_set.h"
 
 namespace vectron::index {
 
@@ -36,18 +36,6 @@ struct TermFrequency {
   uint32_t count = 0;
   uint32_t length = 0;
 };
-
-template <typename T>
-T LoadUnaligned(const char* bytes) {
-  T value;
-  std::memcpy(&value, bytes, sizeof(T));
-  return value;
-}
-
-template <typename T>
-void AppendBytesOf(const T& value, std::string* bytes) {
-  bytes->append(reinterpret_cast<const char*>(&value), sizeof(T));
-}
 
 // Up to kSizeMax consecutive postings of a list with values.
 struct PostingBlock {

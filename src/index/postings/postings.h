@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "base/error.h"
-#include "index/postings/live_numbers.h"
+#include "index/common/live_numbers.h"
 #include "index/postings/segment.h"
 
 namespace vectron::index {

@@ -11,10 +11,10 @@
 
 #include "base/error.h"
 #include "base/runtime.h"
-#include "index/checkpoint/rate_limited_file.h"
-#include "index/postings/index_file.h"
-#include "index/postings/number_set.h"
-#include "index/postings/page_cache.h"
+#include "index/common/index_file.h"
+#include "index/common/number_set.h"
+#include "index/common/page_cache.h"
+#include "index/common/rate_limited_file.h"
 #include "index/postings/posting_list.h"
 
 namespace vectron::index {

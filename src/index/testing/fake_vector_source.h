@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/mutex.h"
-#include "index/vector_source.h"
+#include "index/common/vector_source.h"
 
 namespace vectron::index::testing {
 

@@ -12,8 +12,8 @@
 
 #include "base/check.h"
 #include "base/runtime.h"
-#include "index/hnsw_index.h"
-#include "index/search_trace.h"
+#include "index/common/search_trace.h"
+#include "index/hnsw/hnsw.h"
 #include "index/testing/fake_vector_source.h"
 
 namespace vectron::index::testing {
@@ -78,19 +78,19 @@ StatusOr<Vectors> FashionMnist(const std::string& split, size_t count) {
   return vectors;
 }
 
-std::unique_ptr<VectorIndex> MakeIndex(IndexOptions options) {
+std::unique_ptr<Hnsw> MakeIndex(HnswOptions options) {
   options.full_scan_threshold_components = 0;  // Disables the brute-force search of small indexes.
   return CreateOrDie(options);
 }
 
-std::unique_ptr<VectorIndex> CreateOrDie(IndexOptions options) {
+std::unique_ptr<Hnsw> CreateOrDie(HnswOptions options) {
   options.runtime = &SystemRuntime();
-  auto index = VectorIndex::Create(options);
+  auto index = Hnsw::Create(options);
   VECTRON_CHECK_OK(index);
   return std::move(index).value();
 }
 
-std::vector<Slot> PutAll(VectorIndex& index, const Vectors& vectors) {
+std::vector<Slot> PutAll(Hnsw& index, const Vectors& vectors) {
   std::vector<Slot> slots;
   for (const auto& vector : vectors) {
     const auto slot = index.Put(vector, LabelOf(slots.size()));
@@ -100,36 +100,36 @@ std::vector<Slot> PutAll(VectorIndex& index, const Vectors& vectors) {
   return slots;
 }
 
-void Replace(VectorIndex& index, Slot* slot, const std::vector<float>& vector, uint64_t label) {
+void Replace(Hnsw& index, Slot* slot, const std::vector<float>& vector, uint64_t label) {
   const auto added = index.Put(vector, label);
   VECTRON_CHECK_OK(added);
   index.Delete(*slot);
   *slot = *added;
 }
 
-void IndexAll(VectorIndex& index) {
+void IndexAll(Hnsw& index) {
   while (index.IndexPending(1000) > 0) {
   }
 }
 
-void ConsolidateAll(VectorIndex& index, int steps_max) {
+void ConsolidateAll(Hnsw& index, int steps_max) {
   while (steps_max-- > 0 && index.Consolidate()) {
   }
 }
 
-void FillAll(VectorIndex& index) {
+void FillAll(Hnsw& index) {
   while (index.FillCache()) {
   }
 }
 
-StatusOr<std::unique_ptr<VectorIndex>> LoadWithVectors(
-    IndexOptions options, const std::string& path,
+StatusOr<std::unique_ptr<Hnsw>> LoadWithVectors(
+    HnswOptions options, const std::string& path,
     const std::function<std::vector<float>(Slot, uint64_t)>& vector_of) {
   options.full_scan_threshold_components = 0;  // As in MakeIndex.
   options.runtime = &SystemRuntime();
   const auto source = std::make_shared<FakeVectorSource>();
   if (options.vector_source == nullptr) options.vector_source = source;
-  VECTRON_ASSIGN_OR_RETURN(auto index, VectorIndex::Load(options, path));
+  VECTRON_ASSIGN_OR_RETURN(auto index, Hnsw::Load(options, path));
   index->ForEachLive([&](Slot slot, uint64_t label) {
     const std::vector<float> vector = vector_of(slot, label);
     source->Add(vector);
@@ -140,16 +140,15 @@ StatusOr<std::unique_ptr<VectorIndex>> LoadWithVectors(
   return index;
 }
 
-StatusOr<std::unique_ptr<VectorIndex>> LoadCopyOf(const VectorIndex& original,
-                                                  const std::string& path) {
-  IndexOptions options = original.options();
+StatusOr<std::unique_ptr<Hnsw>> LoadCopyOf(const Hnsw& original, const std::string& path) {
+  HnswOptions options = original.options();
   options.vector_source = nullptr;
   return LoadWithVectors(options, path,
                          [&](Slot slot, uint64_t) { return original.GetVector(slot).value(); });
 }
 
-size_t CountUnreachable(const VectorIndex& index) {
-  const IndexCore& core = dynamic_cast<const HnswIndex&>(index).core();
+size_t CountUnreachable(const Hnsw& index) {
+  const IndexCore& core = index.core();
   const auto slots = static_cast<Slot>(core.SlotCount());
   std::vector<std::vector<Slot>> out_edges(slots);
   std::vector<std::vector<Slot>> in_edges(slots);
@@ -178,14 +177,14 @@ size_t CountUnreachable(const VectorIndex& index) {
   return indexed_count - reached_min;
 }
 
-std::vector<Hit> SearchOrDie(const VectorIndex& index, const std::vector<float>& query,
+std::vector<Hit> SearchOrDie(const Hnsw& index, const std::vector<float>& query,
                              const SearchOptions& options) {
   auto hits = index.Search(query, options);
   VECTRON_CHECK_OK(hits);
   return std::move(hits).value();
 }
 
-double RecallAt10(const VectorIndex& index, const Vectors& queries, uint32_t ef) {
+double RecallAt10(const Hnsw& index, const Vectors& queries, uint32_t ef) {
   size_t expected_count = 0;
   size_t found = 0;
   size_t graph_search_count = 0;

@@ -7,7 +7,7 @@
 
 #include "base/random.h"
 #include "base/testing/temp_dir.h"
-#include "index/vector_index.h"
+#include "index/hnsw/hnsw.h"
 
 // Shared helpers for the tests in this directory.
 
@@ -29,42 +29,41 @@ StatusOr<Vectors> FashionMnist(const std::string& split, size_t count);
 
 // Creates an index that uses graph search even when it is small enough for a brute-force scan,
 // because most tests are meant to exercise the graph.
-std::unique_ptr<VectorIndex> MakeIndex(IndexOptions options);
+std::unique_ptr<Hnsw> MakeIndex(HnswOptions options);
 // Creates an index with exactly the given options.
-std::unique_ptr<VectorIndex> CreateOrDie(IndexOptions options);
+std::unique_ptr<Hnsw> CreateOrDie(HnswOptions options);
 inline uint64_t LabelOf(uint64_t i) { return i * 1'000'003 + 17; }
 // Adds vectors[i] with the label LabelOf(i), and returns the vectors' slots (their positions in the
 // index). If the index is new, vectors[i] gets slot i.
-std::vector<Slot> PutAll(VectorIndex& index, const Vectors& vectors);
+std::vector<Slot> PutAll(Hnsw& index, const Vectors& vectors);
 // Replaces the vector in `*slot` with `vector` and updates `*slot` to the new slot.
-void Replace(VectorIndex& index, Slot* slot, const std::vector<float>& vector, uint64_t label);
+void Replace(Hnsw& index, Slot* slot, const std::vector<float>& vector, uint64_t label);
 // Inserts all unindexed vectors into the graph.
-void IndexAll(VectorIndex& index);
+void IndexAll(Hnsw& index);
 // Removes deleted vectors from the graph: calls Consolidate until there is no work left, but at
 // most `steps_max` times.
-void ConsolidateAll(VectorIndex& index, int steps_max = 100'000);
+void ConsolidateAll(Hnsw& index, int steps_max = 100'000);
 
 // Calls FillCache until there is no work left.
-void FillAll(VectorIndex& index);
+void FillAll(Hnsw& index);
 
 // Loads a checkpoint whose live slots have the vectors vector_of(slot, label), and fills the cache.
 // Unless `options` has a source, the index gets one that lacks the vectors that are put later.
-StatusOr<std::unique_ptr<VectorIndex>> LoadWithVectors(
-    IndexOptions options, const std::string& path,
+StatusOr<std::unique_ptr<Hnsw>> LoadWithVectors(
+    HnswOptions options, const std::string& path,
     const std::function<std::vector<float>(Slot, uint64_t)>& vector_of);
 // Like LoadWithVectors, with the options and vectors of the index that wrote the checkpoint.
-StatusOr<std::unique_ptr<VectorIndex>> LoadCopyOf(const VectorIndex& original,
-                                                  const std::string& path);
+StatusOr<std::unique_ptr<Hnsw>> LoadCopyOf(const Hnsw& original, const std::string& path);
 
 // Returns the number of layer 0 nodes that cannot be reached from the entry point or cannot reach
 // it. This is 0 if the graph is strongly connected. The index must not be modified concurrently.
-size_t CountUnreachable(const VectorIndex& index);
+size_t CountUnreachable(const Hnsw& index);
 
-std::vector<Hit> SearchOrDie(const VectorIndex& index, const std::vector<float>& query,
+std::vector<Hit> SearchOrDie(const Hnsw& index, const std::vector<float>& query,
                              const SearchOptions& options);
 // Returns recall@10 at the given `ef`, averaged over `queries`. Fails the test unless nine in ten
 // of them search the graph, because a broken graph makes searches fall back to an exact scan.
-double RecallAt10(const VectorIndex& index, const Vectors& queries, uint32_t ef);
+double RecallAt10(const Hnsw& index, const Vectors& queries, uint32_t ef);
 
 // Returns the distance as defined for Hit, computed in doubles.
 double TrueDistance(Metric metric, const std::vector<float>& a, const std::vector<float>& b);

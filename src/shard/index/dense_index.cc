@@ -7,7 +7,7 @@
 
 #include "base/coverage_mark.h"
 #include "base/logging.h"
-#include "index/components.h"
+#include "index/common/components.h"
 #include "model/vector_config_codec.h"
 #include "shard/index/stored_vectors.h"
 #include "storage/file.h"
@@ -180,14 +180,14 @@ bool DenseIndex::DoBackgroundWork(size_t count_max) {
 }
 
 bool DenseIndex::HasManyDeletedVectors() const {
-  const index::IndexStats stats = vectors_->Stats();
+  const index::SlotStats stats = vectors_->Stats();
   return stats.deleted_count > stats.live_count / 8;
 }
 
 IndexPtr DenseIndex::Restart() const { return std::make_shared<DenseIndex>(context_, saved()); }
 
 CheckpointPolicy::IndexCounts DenseIndex::Counts() const {
-  const index::IndexStats stats = vectors_->Stats();
+  const index::SlotStats stats = vectors_->Stats();
   // A start repeats this many relabelings in the time of one insertion.
   constexpr uint64_t kRelabelsPerChange = 32;
   return {stats.live_count, change_count_ + relabel_count_ / kRelabelsPerChange,

@@ -10,7 +10,7 @@
 
 #include "base/error.h"
 #include "base/mutex.h"
-#include "index/postings/index_file.h"
+#include "index/common/index_file.h"
 #include "vectron/internal/shard_index.pb.h"
 
 namespace vectron::shard {

@@ -6,8 +6,8 @@
 #include <map>
 #include <vector>
 
-#include "index/postings/number_set.h"
-#include "index/vector_index.h"
+#include "index/common/number_set.h"
+#include "index/common/search_options.h"
 #include "shard/index/fair_shared_mutex.h"
 
 namespace vectron::shard {

@@ -1,6 +1,6 @@
 #include "shard/index/stored_vectors.h"
 
-#include "index/components.h"
+#include "index/common/components.h"
 #include "shard/store/point_numbers.h"
 #include "shard/store/record.h"
 

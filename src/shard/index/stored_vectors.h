@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/error.h"
-#include "index/vector_source.h"
+#include "index/common/vector_source.h"
 #include "shard/store/store.h"
 
 namespace vectron::shard {

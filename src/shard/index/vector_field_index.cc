@@ -4,18 +4,19 @@
 #include <utility>
 
 #include "base/check.h"
+#include "index/multi/multivector_set.h"
 
 namespace vectron::shard {
 namespace {
 
-using index::MultiIndex;
+using index::MultivectorSet;
 using index::Slot;
 
-using index::VectorIndex;
+using index::Hnsw;
 
-index::IndexOptions IndexOptionsOf(const VectorConfig& config,
-                                   const VectorFieldIndex::Resources& resources) {
-  index::IndexOptions options;
+index::HnswOptions IndexOptionsOf(const VectorConfig& config,
+                                  const VectorFieldIndex::Resources& resources) {
+  index::HnswOptions options;
   options.runtime = resources.runtime;
   options.vector_source = resources.vector_source;
   options.cache_budget = resources.cache_budget;
@@ -56,8 +57,7 @@ class VectorFieldIndexAdapter : public VectorFieldIndex {
   }
   StatusOr<std::vector<index::ScoredHit>> SearchByExamples(
       const SearchQuery& query, const index::SearchOptions& options) const override {
-    return index::SearchByExamples(*index_, index::ExampleQuery(query.vector, *query.examples),
-                                   options);
+    return index_->SearchByExamples(index::ExampleQuery(query.vector, *query.examples), options);
   }
   StatusOr<float> Score(const SearchQuery& query, std::span<const float> vector) const override {
     const Metric metric = index_->options().metric;
@@ -80,7 +80,7 @@ class VectorFieldIndexAdapter : public VectorFieldIndex {
     return index_->WriteCheckpoint(snapshot, path, bytes_per_second_max);
   }
   bool HasVectorsInMemory() const override { return index_->HasVectorsInMemory(); }
-  index::IndexStats Stats() const override { return index_->Stats(); }
+  index::SlotStats Stats() const override { return index_->Stats(); }
   void ForEachLive(const std::function<void(Slot, uint64_t)>& visit) const override {
     index_->ForEachLive(visit);
   }
@@ -89,7 +89,7 @@ class VectorFieldIndexAdapter : public VectorFieldIndex {
   const std::unique_ptr<Index> index_;
 };
 
-class DenseFieldIndex final : public VectorFieldIndexAdapter<VectorIndex> {
+class DenseFieldIndex final : public VectorFieldIndexAdapter<Hnsw> {
  public:
   using VectorFieldIndexAdapter::VectorFieldIndexAdapter;
 
@@ -108,7 +108,7 @@ class DenseFieldIndex final : public VectorFieldIndexAdapter<VectorIndex> {
   std::vector<uint64_t> LabelsToRelocate() override { return index_->LabelsToRelocate(); }
 };
 
-class MultiVectorFieldIndex final : public VectorFieldIndexAdapter<MultiIndex> {
+class MultiVectorFieldIndex final : public VectorFieldIndexAdapter<MultivectorSet> {
  public:
   using VectorFieldIndexAdapter::VectorFieldIndexAdapter;
 
@@ -116,8 +116,8 @@ class MultiVectorFieldIndex final : public VectorFieldIndexAdapter<MultiIndex> {
   uint64_t ReleaseCache(uint64_t bytes) override { return index_->Release(bytes); }
 };
 
-index::MultiIndexOptions MultiOptionsOf(const VectorConfig& config,
-                                        const VectorFieldIndex::Resources& resources) {
+index::MultivectorSetOptions MultiOptionsOf(const VectorConfig& config,
+                                            const VectorFieldIndex::Resources& resources) {
   return {.runtime = resources.runtime,
           .dimension = config.dimension,
           .metric = config.metric,
@@ -133,9 +133,9 @@ StatusOr<std::unique_ptr<VectorFieldIndex>> VectorFieldIndex::Create(const Vecto
                                                                      const Resources& resources) {
   if (config.is_multi()) {
     return std::make_unique<MultiVectorFieldIndex>(
-        std::make_unique<MultiIndex>(MultiOptionsOf(config, resources)));
+        std::make_unique<MultivectorSet>(MultiOptionsOf(config, resources)));
   }
-  VECTRON_ASSIGN_OR_RETURN(auto index, VectorIndex::Create(IndexOptionsOf(config, resources)));
+  VECTRON_ASSIGN_OR_RETURN(auto index, Hnsw::Create(IndexOptionsOf(config, resources)));
   return std::make_unique<DenseFieldIndex>(std::move(index));
 }
 
@@ -143,10 +143,11 @@ StatusOr<std::unique_ptr<VectorFieldIndex>> VectorFieldIndex::Load(const VectorC
                                                                    const Resources& resources,
                                                                    const std::string& path) {
   if (config.is_multi()) {
-    VECTRON_ASSIGN_OR_RETURN(auto index, MultiIndex::Load(MultiOptionsOf(config, resources), path));
+    VECTRON_ASSIGN_OR_RETURN(auto index,
+                             MultivectorSet::Load(MultiOptionsOf(config, resources), path));
     return std::make_unique<MultiVectorFieldIndex>(std::move(index));
   }
-  VECTRON_ASSIGN_OR_RETURN(auto index, VectorIndex::Load(IndexOptionsOf(config, resources), path));
+  VECTRON_ASSIGN_OR_RETURN(auto index, Hnsw::Load(IndexOptionsOf(config, resources), path));
   return std::make_unique<DenseFieldIndex>(std::move(index));
 }
 

@@ -10,8 +10,8 @@
 
 #include "base/error.h"
 #include "base/runtime.h"
-#include "index/search/example_search.h"
-#include "index/vector_index.h"
+#include "index/common/example_search.h"
+#include "index/hnsw/hnsw.h"
 #include "model/collection.h"
 #include "model/data_ops.h"
 #include "model/point.h"
@@ -20,14 +20,14 @@ namespace vectron::shard {
 
 // Common interface to the index of a dense or multivector field. Vectors and queries must have the
 // field's type and dimension. Thread safety and all other guarantees are those of
-// index::VectorIndex.
+// index::Hnsw.
 class VectorFieldIndex {
  public:
-  using Snapshot = index::VectorIndex::Snapshot;
+  using Snapshot = index::SlotSnapshot;
   struct Resources {
     Runtime* runtime = nullptr;
     MemoryLimit* memory = nullptr;  // Must outlive the index. Null means unlimited.
-    // See index::IndexOptions.
+    // See index::HnswOptions.
     std::shared_ptr<const index::VectorSource> vector_source;
     CacheBudget* cache_budget = nullptr;
   };
@@ -68,14 +68,14 @@ class VectorFieldIndex {
   virtual bool DoBackgroundWork(size_t count_max) = 0;
   virtual uint64_t ReleaseCache(uint64_t bytes) = 0;
   virtual bool HasVectorsInMemory() const = 0;
-  // The next two methods are used by compaction and documented in VectorIndex. Only the dense index
+  // The next two methods are used by compaction and documented in Hnsw. Only the dense index
   // overrides them. A multivector index frees deleted vectors automatically and never
   // write them to a checkpoint.
   virtual bool PurgeDeleted(const Snapshot&) { return true; }
   virtual std::vector<uint64_t> LabelsToRelocate() { return {}; }
   virtual Status WriteCheckpoint(const Snapshot& snapshot, const std::string& path,
                                  uint64_t bytes_per_second_max) const = 0;
-  virtual index::IndexStats Stats() const = 0;
+  virtual index::SlotStats Stats() const = 0;
   virtual void ForEachLive(
       const std::function<void(index::Slot slot, uint64_t label)>& visit) const = 0;
 };

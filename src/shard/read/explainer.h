@@ -5,7 +5,7 @@
 #include <cstdint>
 
 #include "base/clock.h"
-#include "index/search_trace.h"
+#include "index/common/search_trace.h"
 #include "model/data_ops.h"
 
 namespace vectron::shard {

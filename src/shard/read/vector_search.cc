@@ -7,9 +7,9 @@
 
 #include "base/budget.h"
 #include "base/interruptible_sort.h"
+#include "index/common/offset_pagination.h"
 #include "index/postings/max_score.h"
 #include "index/postings/sparse_vector.h"
-#include "index/search/offset_pagination.h"
 #include "shard/index/stored_vectors.h"
 #include "shard/index/terms.h"
 #include "shard/read/filter_evaluator.h"

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "base/error.h"
-#include "index/search/example_search.h"
-#include "index/vector_index.h"
+#include "index/common/example_search.h"
+#include "index/common/search_options.h"
 #include "model/data_ops.h"
 #include "shard/index/dense_index.h"
 #include "shard/read/explainer.h"

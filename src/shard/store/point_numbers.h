@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/error.h"
-#include "index/postings/live_numbers.h"
+#include "index/common/live_numbers.h"
 #include "shard/store/record.h"
 #include "shard/store/store.h"
 

@@ -6,7 +6,7 @@
 #include <bit>
 #include <cstring>
 
-#include "index/components.h"
+#include "index/common/components.h"
 #include "model/data_ops.h"
 #include "shard/store/state_hash.h"
 

@@ -64,8 +64,8 @@ std::string VectorKey(size_t field_number, std::string_view point_key);
 
 // Returns the stored form of a vector, which points into `vector` or `scratch`. For a sparse
 // vector, that is its indices followed by its values. For any other, it is one byte with the
-// narrowest Datatype that loses nothing (index/components.h), followed by the components in that
-// type.
+// narrowest Datatype that loses nothing (index/common/components.h), followed by the components in
+// that type.
 std::string_view EncodeVector(const VectorConfig& config, const NamedVector& vector,
                               std::string* scratch);
 // Returns CORRUPTION if `bytes` does not match `config`.

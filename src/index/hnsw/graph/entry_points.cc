@@ -1,0 +1,35 @@
+#include "index/hnsw/graph/entry_points.h"
+
+#include <algorithm>
+
+namespace vectron::index {
+
+void EntryPointSet::Offer(Candidate node) {
+  if (!WouldAccept(node.distance)) return;  // Lock-free fast path for nearly all calls.
+  MutexLock lock(mutex_);
+  if (!WouldAccept(node.distance)) return;
+  // The entries are sorted by descending `distance`. Find the node's current position. A new node
+  // starts at the end, where it replaces the last entry if the set is full.
+  size_t rank = 0;
+  while (rank < std::min(size(), kCountMax - 1) && (*this)[rank].slot != node.slot) ++rank;
+  if (rank < size() && (*this)[rank].distance >= node.distance) return;
+  const size_t new_count = std::max(size(), rank + 1);
+  if (!nodes_.Reserve(new_count)) return;
+  for (; rank > 0 && (*this)[rank - 1].distance < node.distance; --rank) {
+    nodes_[rank].store((*this)[rank - 1], std::memory_order_release);
+  }
+  nodes_[rank].store(node, std::memory_order_release);
+  size_.store(new_count, std::memory_order_release);
+}
+
+void EntryPointSet::Remove(const SlotBitmap& removing) {
+  MutexLock lock(mutex_);
+  size_t kept_count = 0;
+  for (size_t rank = 0; rank < size(); ++rank) {
+    const Candidate node = (*this)[rank];
+    if (!removing.Test(node.slot)) nodes_[kept_count++].store(node, std::memory_order_release);
+  }
+  size_.store(kept_count, std::memory_order_release);
+}
+
+}  // namespace vectron::index
