@@ -6,7 +6,7 @@ vectron_library(vectron_placement
     catalog_machine.cc
     cluster_status.cc
     cluster_view.cc
-    command_codec.cc
+    commands.cc
     divergence.cc
     driver.cc
     fenced_change.cc
@@ -29,7 +29,7 @@ vectron_library(vectron_placement
     scheduler.cc
     shard_recovery.cc
     timekeeper.cc
-  DEPS vectron_model vectron_consensus vectron_proto_v1
+  DEPS vectron_model vectron_consensus vectron_proto_internal vectron_proto_v1
   PRIVATE_DEPS vectron_catalog_proto vectron_coroutines)
 
 if(VECTRON_BUILD_TESTS)
@@ -56,5 +56,5 @@ if(VECTRON_BUILD_TESTS)
       scheduler_test.cc
       shard_recovery_test.cc
       testing/simulated_cluster.cc
-    DEPS vectron_placement vectron_consensus_testing vectron_fake_host vectron_proto_internal)
+    DEPS vectron_placement vectron_consensus_testing vectron_fake_host vectron_catalog_proto)
 endif()

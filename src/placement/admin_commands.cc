@@ -3,9 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <variant>
 
 #include "model/cluster_version.h"
 #include "model/payload/path.h"
+#include "placement/commands.h"
 #include "placement/resharding_planner.h"
 #include "placement/shard_recovery.h"
 #include "vectron/v1/vectron.pb.h"
@@ -76,7 +78,8 @@ StatusOr<AdminPlan> PlanReplicationFactor(const v1::SetReplicationFactor& change
   if (!view.catalog().collections.contains(change.collection())) {
     return CollectionNotFound(change.collection());
   }
-  return AdminPlan{SetReplicationFactor{change.collection(), change.replication_factor()}, {}};
+  return AdminPlan{
+      commands::SetReplicationFactor(change.collection(), change.replication_factor())};
 }
 
 StatusOr<const cluster::CollectionInfo*> FindCollection(const ClusterView& view,
@@ -90,15 +93,16 @@ StatusOr<AdminPlan> PlanReshard(const v1::Reshard& change, const ClusterView& vi
   VECTRON_ASSIGN_OR_RETURN(const cluster::CollectionInfo* info,
                            FindCollection(view, change.collection()));
   VECTRON_RETURN_IF_ERROR(CheckShardCountFits(view, *info, change.shard_count()));
-  return AdminPlan{RequestShardCount{change.collection(), change.shard_count()}, {}};
+  return AdminPlan{commands::RequestShardCount(change.collection(), change.shard_count())};
 }
 
 StatusOr<AdminPlan> PlanChange(const v1::SetReadReplicas& change, const ClusterView& view) {
   VECTRON_ASSIGN_OR_RETURN(const cluster::CollectionInfo* info,
                            FindCollection(view, change.collection()));
-  ChangeSettings command{{info->config, info->attributes}, {info->config, info->attributes}};
-  command.to.config.read_replicas = cluster::FromMessage(change.read_replicas());
-  return AdminPlan{std::move(command), {}};
+  const cluster::CollectionSettings current{info->config, info->attributes};
+  cluster::CollectionSettings changed = current;
+  changed.config.read_replicas = cluster::FromMessage(change.read_replicas());
+  return AdminPlan{commands::ChangeSettings({current, changed})};
 }
 
 StatusOr<AdminPlan> PlanChange(const cluster::ChangeSettings& change, const ClusterView& view) {
@@ -110,10 +114,10 @@ StatusOr<AdminPlan> PlanChange(const cluster::ChangeSettings& change, const Clus
     // This is a retry of a change that was already applied. Return a no-op command, not an empty
     // plan, so that the retry also waits until the shards reject requests that use the old settings
     // (fencing).
-    return AdminPlan{ChangeSettings{current, current}, {}};
+    return AdminPlan{commands::ChangeSettings({current, current})};
   }
   VECTRON_RETURN_IF_ERROR(RequireIndexSettings(change.to, view.catalog()));
-  if (current == change.from) return AdminPlan{change, {}};
+  if (current == change.from) return AdminPlan{commands::ChangeSettings(change)};
   return MakeError(
       Reason::kStaleEpoch,
       fmt::format("the settings of collection '{}' were changed by another request", name));
@@ -122,39 +126,39 @@ StatusOr<AdminPlan> PlanChange(const cluster::ChangeSettings& change, const Clus
 StatusOr<AdminPlan> PlanChange(const cluster::ForceDropCollection& change,
                                const ClusterView& view) {
   if (!view.catalog().collections.contains(change.name)) return CollectionNotFound(change.name);
-  return AdminPlan{DropCollection{change.name}, {}};
+  return AdminPlan{commands::DropCollection(change.name)};
 }
 
 StatusOr<AdminPlan> PlanChange(const cluster::ChangeAliases& change, const ClusterView&) {
-  return AdminPlan{change, {}};
+  return AdminPlan{commands::ChangeAliases(change)};
 }
 
 StatusOr<AdminPlan> PlanChange(const cluster::ForceChangeAliases& change, const ClusterView&) {
-  return AdminPlan{ChangeAliases{change.changes}, {}};
+  return AdminPlan{commands::ChangeAliases({change.changes})};
 }
 
 StatusOr<AdminPlan> PlanChange(const cluster::CreateApiKey& change, const ClusterView&) {
-  return AdminPlan{change, {}};
+  return AdminPlan{commands::CreateApiKey(change.key)};
 }
 
 StatusOr<AdminPlan> PlanChange(const cluster::RevokeApiKey& change, const ClusterView&) {
-  return AdminPlan{change, {}};
+  return AdminPlan{commands::RevokeApiKey(change.name)};
 }
 
 StatusOr<AdminPlan> PlanChange(const cluster::PublishCollection& change, const ClusterView&) {
-  return AdminPlan{change, {}};
+  return AdminPlan{commands::PublishCollection(change)};
 }
 
 StatusOr<AdminPlan> PlanChange(const cluster::SetPayloadIndex& change, const ClusterView& view) {
-  SetPayloadIndex command = change;
-  VECTRON_RETURN_IF_ERROR(PayloadPath::Parse(command.field).status());
-  if (command.index.has_value()) {
-    VECTRON_RETURN_IF_ERROR(NormalizePayloadIndex(&*command.index));
-    if (command.index->text.scoring) {
+  cluster::SetPayloadIndex normalized = change;
+  VECTRON_RETURN_IF_ERROR(PayloadPath::Parse(change.field).status());
+  if (normalized.index.has_value()) {
+    VECTRON_RETURN_IF_ERROR(NormalizePayloadIndex(&*normalized.index));
+    if (normalized.index->text.scoring) {
       VECTRON_RETURN_IF_ERROR(RequireFeature(kTextSearch, view.catalog().cluster_version));
     }
   }
-  return AdminPlan{std::move(command), {}};
+  return AdminPlan{commands::SetPayloadIndex(normalized)};
 }
 
 StatusOr<AdminPlan> PlanMove(ShardId shard, NodeId from, NodeId to, const ClusterView& view) {
@@ -176,9 +180,10 @@ StatusOr<AdminPlan> PlanMove(ShardId shard, NodeId from, NodeId to, const Cluste
   }
   VECTRON_RETURN_IF_ERROR(CheckCanHost(*group, *node));
   VECTRON_RETURN_IF_ERROR(CheckCanChangeMembership(*group));
-  UpdateReplicas update;
-  update.changes = {{group->group, group->conf_version, {to}, {source->info.replica}}};
-  return AdminPlan{std::move(update), Pin{shard, {}}};
+  pb::UpdateReplicas update;
+  *update.add_changes() =
+      commands::ReplicaChange(group->group, group->conf_version, {to}, {source->info.replica});
+  return AdminPlan{commands::UpdateReplicas(std::move(update)), Pin{shard, {}}};
 }
 
 StatusOr<AdminPlan> PlanTransfer(ShardId shard, NodeId to, const ClusterView& view) {
@@ -199,7 +204,7 @@ StatusOr<AdminPlan> PlanTransfer(ShardId shard, NodeId to, const ClusterView& vi
 
 StatusOr<AdminPlan> PlanNodeState(NodeId id, cluster::NodeState state, const ClusterView& view) {
   VECTRON_RETURN_IF_ERROR(FindNode(view, id).status());
-  return AdminPlan{SetNodeState{id, state}, {}};
+  return AdminPlan{commands::SetNodeState(id, state)};
 }
 
 StatusOr<AdminPlan> PlanRemoveNode(NodeId id, const ClusterView& view) {
@@ -217,7 +222,8 @@ StatusOr<AdminPlan> PlanRemoveNode(NodeId id, const ClusterView& view) {
         id.value(), NameOf(*hosted_group)));
   }
   VECTRON_RETURN_IF_ERROR(CheckSafeToRemove(view, id));
-  return AdminPlan{SetNodeState{id, cluster::NodeState::kRemoved, view.catalog().map_version}, {}};
+  return AdminPlan{
+      commands::SetNodeState(id, cluster::NodeState::kRemoved, view.catalog().map_version)};
 }
 
 StatusOr<AdminPlan> PlanChange(const v1::RecoverShard& change, const ClusterView& view) {
@@ -237,10 +243,10 @@ StatusOr<AdminPlan> PlanAddMember(NodeId id, const ClusterView& view) {
     return InvalidArgument(
         fmt::format("the placement group already has the maximum of {} members", size - 1));
   }
+  const auto change = commands::ReplicaChange(group.group, group.conf_version, {id});
   // A desired size of 0 selects kPlacementSizeDefault.
-  return AdminPlan{ChangePlacementGroup{{group.group, group.conf_version, {id}, {}},
-                                        size <= kPlacementSizeDefault ? 0 : size},
-                   {}};
+  return AdminPlan{
+      commands::ChangePlacementGroup(change, size <= kPlacementSizeDefault ? 0 : size)};
 }
 
 StatusOr<AdminPlan> PlanRemoveMember(NodeId id, const ClusterView& view) {
@@ -263,9 +269,9 @@ StatusOr<AdminPlan> PlanRemoveMember(NodeId id, const ClusterView& view) {
                     "{} members would be alive",
                     id.value(), live, size));
   }
-  return AdminPlan{
-      ChangePlacementGroup{{group.group, group.conf_version, {}, {replica->info.replica}}, size},
-      {}};
+  const auto change =
+      commands::ReplicaChange(group.group, group.conf_version, {}, {replica->info.replica});
+  return AdminPlan{commands::ChangePlacementGroup(change, size)};
 }
 
 StatusOr<AdminPlan> PlanChange(const v1::ChangeClusterRequest& request, const ClusterView& view) {

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <optional>
-#include <variant>
 
 #include "base/error.h"
 #include "base/ids.h"
@@ -15,10 +14,10 @@ namespace vectron::placement {
 // The actions that carry out an admin command.
 struct AdminPlan {
   // The metadata change to propose to Raft. Unset if the metadata needs no change.
-  std::optional<decltype(Command::body)> command;
+  std::optional<Command> command;
   // Set if the operator moves a shard's replica or transfers its leadership. Exempts that shard
   // from automatic rebalancing. If `command` is set, the pin takes effect after it is applied.
-  std::optional<Pin> pin;
+  std::optional<Pin> pin = {};
   // If true, `command` is only a first step. Plan again after it is applied.
   bool is_partial = false;
 };

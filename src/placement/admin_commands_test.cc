@@ -19,9 +19,9 @@ using testing::SimulatedCluster;
 class AdminCommandsTest : public ::testing::Test {
  protected:
   AdminCommandsTest() : cluster_(SimulatedCluster::Options{}) {
-    RegisterNode first = testing::Registration(1);
-    first.info.roles.worker = false;
-    cluster_.Apply(first);
+    cluster::RegisterRequest first = testing::Registration(1);
+    first.roles.worker = false;
+    cluster_.Apply(commands::RegisterNode(first));
     for (int i = 0; i < 4; ++i) cluster_.AddNode();
     cluster_.Create(Config("a", 1, 3));
     cluster_.Create(Config("b", 1, 1));

@@ -4,12 +4,15 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <optional>
 #include <utility>
+#include <vector>
 
-#include "base/check.h"
 #include "base/json_object.h"
+#include "cluster/catalog_proto.h"
 #include "model/map_version.h"
 #include "model/settings_reflection.h"
+#include "placement/catalog_codec.h"
 #include "placement/fencing.h"
 
 // The catalog is the placement driver's replicated state. In this file, a "group" is a Raft group,
@@ -22,6 +25,8 @@ using cluster::NodeInfo;
 using cluster::NodeState;
 using cluster::ReplicaState;
 using cluster::ShardReplica;
+using cluster::catalog_proto::FromProto;
+using ShardPlacements = google::protobuf::RepeatedPtrField<pb::ShardPlacement>;
 
 // Maximum number of replicas in a group. The limit includes leaving replicas, so that they cannot
 // accumulate when membership changes fail repeatedly.
@@ -29,6 +34,11 @@ constexpr size_t kGroupReplicasMax = 4 * kReplicationFactorMax;
 
 // Should not happen: proposers wait for initialization first.
 Status NotInitialized() { return Internal("the cluster is not initialized"); }
+
+template <typename Id>
+std::vector<Id> IdsOf(const google::protobuf::RepeatedField<uint64_t>& values) {
+  return std::vector<Id>(values.begin(), values.end());
+}
 
 ReplicaId AllocateReplicaId(Catalog* catalog) {
   return std::exchange(catalog->next_replica, ReplicaId(catalog->next_replica.value() + 1));
@@ -62,12 +72,13 @@ void KeepRemovedReplicas(GroupId group, CollectionId collection, Catalog* catalo
   }
 }
 
-// Returns a new shard of `collection` with a replica on each of `nodes`.
+// Returns a new shard of `collection` with a replica on each node of `placement`.
 cluster::ShardInfo AllocateShard(CollectionId collection, const HashRange& range,
-                                 const std::vector<NodeId>& nodes, Catalog* catalog) {
+                                 const pb::ShardPlacement& placement, Catalog* catalog) {
   cluster::ShardInfo shard{catalog->next_shard, collection, range, Epoch{1, 1}, {}};
   catalog->next_shard = ShardId(shard.id.value() + 1);
-  for (const NodeId node : nodes) shard.replicas.push_back({AllocateReplicaId(catalog), node});
+  for (const NodeId node : IdsOf<NodeId>(placement.nodes()))
+    shard.replicas.push_back({AllocateReplicaId(catalog), node});
   return shard;
 }
 
@@ -106,27 +117,29 @@ void RaiseClusterVersion(Catalog* catalog) {
   catalog->cluster_version = std::max(catalog->cluster_version, supported.value_or(0));
 }
 
-StatusOr<CommandResult> Apply(const InitCluster& command, int64_t, Catalog* catalog) {
+StatusOr<CommandResult> Apply(const pb::InitCluster& command, Catalog* catalog) {
   if (!catalog->cluster_id.empty()) return CommandResult{0, catalog->map_version};
-  if (command.cluster_id.empty()) return InvalidArgument("the cluster id must not be empty");
-  if (command.member_count == 0 || command.member_count > command.initial_members.size()) {
+  if (command.cluster_id().empty()) return InvalidArgument("the cluster id must not be empty");
+  const uint32_t count = command.member_count();
+  if (count == 0 || std::cmp_greater(count, command.initial_members_size())) {
     return InvalidArgument(
         "the placement group size must be between 1 and the number of initial members");
   }
-  absl::flat_hash_set<NodeId> nodes;
-  for (const NodeInfo& initial_member : command.initial_members) {
-    if (initial_member.node == NodeId() || !nodes.insert(initial_member.node).second) {
+  std::vector<NodeInfo> nodes;
+  absl::flat_hash_set<NodeId> ids;
+  for (const pb::Node& message : command.initial_members()) {
+    VECTRON_ASSIGN_OR_RETURN(nodes.emplace_back(), FromProto(message));
+    if (nodes.back().node == NodeId() || !ids.insert(nodes.back().node).second) {
       return InvalidArgument("every initial member needs a unique node id");
     }
   }
-  catalog->cluster_id = command.cluster_id;
-  for (const NodeInfo& initial_member : command.initial_members) {
-    catalog->nodes[initial_member.node] = initial_member;
-    catalog->next_node = std::max(catalog->next_node, NodeId(initial_member.node.value() + 1));
+  catalog->cluster_id = command.cluster_id();
+  for (const NodeInfo& info : nodes) {
+    catalog->nodes[info.node] = info;
+    catalog->next_node = std::max(catalog->next_node, NodeId(info.node.value() + 1));
   }
-  const uint32_t count = command.member_count;
   for (uint32_t i = 0; i < count; ++i) {
-    catalog->placement.replicas.push_back({ReplicaId(i + 1), command.initial_members[i].node});
+    catalog->placement.replicas.push_back({ReplicaId(i + 1), nodes[i].node});
   }
   // With one member, `next_replica` stays at 1. The placement group still never reuses replica id
   // 1: that member cannot leave before another has been added, and ApplyReplicaChange gives a new
@@ -138,12 +151,12 @@ StatusOr<CommandResult> Apply(const InitCluster& command, int64_t, Catalog* cata
 }
 
 // Finds the catalog entry of the registering node. Returns nullptr for a new node.
-StatusOr<const NodeInfo*> FindRegisteredNode(const RegisterNode& command, const Catalog& catalog) {
-  const NodeInfo& info = command.info;
-  if (!command.cluster_id.empty() && command.cluster_id != catalog.cluster_id) {
+StatusOr<const NodeInfo*> FindRegisteredNode(const NodeInfo& info, const std::string& cluster_id,
+                                             const Catalog& catalog) {
+  if (!cluster_id.empty() && cluster_id != catalog.cluster_id) {
     return InvalidArgument(
         fmt::format("the node's data directory belongs to cluster {}, but this is cluster {}",
-                    command.cluster_id, catalog.cluster_id));
+                    cluster_id, catalog.cluster_id));
   }
   const NodeInfo* existing = nullptr;
   for (const auto& [node, other] : catalog.nodes) {
@@ -188,9 +201,10 @@ bool IsStaleGeneration(const cluster::StoreGeneration& reported,
 
 // Rejects a stale copy of a data directory, because it lacks Raft votes and log entries that other
 // nodes rely on.
-Status CheckGeneration(const RegisterNode& command, NodeId node, const Catalog& catalog) {
+Status CheckGeneration(const cluster::StoreGeneration& reported, NodeId node,
+                       const Catalog& catalog) {
   const auto seen = catalog.generations.find(node);
-  if (seen == catalog.generations.end() || !IsStaleGeneration(command.generation, seen->second)) {
+  if (seen == catalog.generations.end() || !IsStaleGeneration(reported, seen->second)) {
     return OkStatus();
   }
   return InvalidArgument(
@@ -202,15 +216,16 @@ Status CheckGeneration(const RegisterNode& command, NodeId node, const Catalog& 
 }
 
 // Returns the node that currently has the address that the registering node wants, or null if no
-// other node has it. Taking over an address is allowed only if `command.displaced_node` names its
+// other node has it. Taking over an address is allowed only if `displaced` names its
 // current owner. Otherwise this returns an error.
-StatusOr<NodeInfo*> FindDisplacedNode(const RegisterNode& command, NodeId self, Catalog* catalog) {
-  const std::string& address = command.info.addresses.internal;
+StatusOr<NodeInfo*> FindDisplacedNode(const NodeInfo& info, NodeId displaced, Catalog* catalog) {
+  const NodeId self = info.node;
+  const std::string& address = info.addresses.internal;
   if (address.empty()) return nullptr;
   for (auto& [node, other] : catalog->nodes) {
     if (node == self || other.state == NodeState::kRemoved) continue;
     if (other.addresses.internal != address) continue;
-    if (node == command.displaced_node) return &other;
+    if (node == displaced) return &other;
     return InvalidArgument(fmt::format(
         "address {} is in use by live node {} and cannot be assigned to {}", address, node.value(),
         self == NodeId() ? "a new node" : fmt::format("node {}", self.value())));
@@ -225,18 +240,21 @@ void RemovePermanently(NodeInfo* info, Catalog* catalog) {
                 [&](const cluster::Tombstone& tombstone) { return tombstone.node == info->node; });
 }
 
-StatusOr<CommandResult> Apply(const RegisterNode& command, int64_t, Catalog* catalog) {
+StatusOr<CommandResult> Apply(const pb::RegisterNode& command, Catalog* catalog) {
   if (catalog->cluster_id.empty()) return NotInitialized();
-  VECTRON_ASSIGN_OR_RETURN(const NodeInfo* existing, FindRegisteredNode(command, *catalog));
-  NodeInfo info = command.info;
+  NodeInfo info = cluster::catalog_proto::ReadNodeFields(command);
+  const cluster::StoreGeneration generation = FromProto(command.generation());
+  VECTRON_ASSIGN_OR_RETURN(const NodeInfo* existing,
+                           FindRegisteredNode(info, command.cluster_id(), *catalog));
   info.node = existing == nullptr ? NodeId() : existing->node;
-  VECTRON_RETURN_IF_ERROR(CheckGeneration(command, info.node, *catalog));
+  VECTRON_RETURN_IF_ERROR(CheckGeneration(generation, info.node, *catalog));
   VECTRON_RETURN_IF_ERROR(CheckClusterVersionSupported(
       "this node", info.versions, catalog->cluster_version, Reason::kInvalidArgument));
-  VECTRON_ASSIGN_OR_RETURN(NodeInfo * displaced, FindDisplacedNode(command, info.node, catalog));
+  VECTRON_ASSIGN_OR_RETURN(NodeInfo * displaced,
+                           FindDisplacedNode(info, NodeId(command.displaced_node()), catalog));
   if (displaced != nullptr) {
     displaced->addresses = {};
-    if (command.remove_displaced) RemovePermanently(displaced, catalog);
+    if (command.remove_displaced()) RemovePermanently(displaced, catalog);
   }
   if (existing == nullptr) {
     info.node = catalog->next_node;
@@ -245,7 +263,7 @@ StatusOr<CommandResult> Apply(const RegisterNode& command, int64_t, Catalog* cat
   } else {
     info.state = existing->state;
   }
-  if (command.generation.number > 0) catalog->generations[info.node] = command.generation;
+  if (generation.number > 0) catalog->generations[info.node] = generation;
   // A node that re-registers with unchanged information does not need a new map version.
   if (existing == nullptr || displaced != nullptr || info != *existing) {
     catalog->nodes[info.node] = info;
@@ -256,21 +274,23 @@ StatusOr<CommandResult> Apply(const RegisterNode& command, int64_t, Catalog* cat
   return CommandResult{info.node.value(), catalog->map_version};
 }
 
-StatusOr<CommandResult> Apply(const SetNodeState& command, int64_t, Catalog* catalog) {
-  const auto found = catalog->nodes.find(command.node);
+StatusOr<CommandResult> Apply(const pb::SetNodeState& command, Catalog* catalog) {
+  VECTRON_ASSIGN_OR_RETURN(const NodeState state,
+                           cluster::catalog_proto::NodeStateOf(command.state()));
+  const auto found = catalog->nodes.find(NodeId(command.node()));
   if (found == catalog->nodes.end()) {
-    return InvalidArgument(fmt::format("node {} does not exist", command.node.value()));
+    return InvalidArgument(fmt::format("node {} does not exist", command.node()));
   }
-  if (command.map_version != 0 && command.map_version != catalog->map_version) {
+  if (command.map_version() != 0 && command.map_version() != catalog->map_version) {
     return MakeError(Reason::kStaleEpoch, "the cluster changed concurrently");
   }
   NodeInfo& info = found->second;
-  if (info.state == command.state) return CommandResult{info.node.value(), catalog->map_version};
+  if (info.state == state) return CommandResult{info.node.value(), catalog->map_version};
   if (info.state == NodeState::kRemoved) {
-    return InvalidArgument(fmt::format("node {} was permanently removed", command.node.value()));
+    return InvalidArgument(fmt::format("node {} was permanently removed", command.node()));
   }
-  info.state = command.state;
-  if (command.state == NodeState::kRemoved) RemovePermanently(&info, catalog);
+  info.state = state;
+  if (state == NodeState::kRemoved) RemovePermanently(&info, catalog);
   RaiseClusterVersion(catalog);
   return CommandResult{info.node.value(), ++catalog->map_version};
 }
@@ -281,13 +301,14 @@ Status ZeroReplicationFactorError() {
 
 // Checks the workers that the scheduler chose for each shard. It chose them before the command was
 // committed, so some may have left since.
-Status CheckPlacements(const std::vector<std::vector<NodeId>>& placements,
-                       const CollectionConfig& config, const Catalog& catalog) {
-  const size_t shard_count = placements.size();
+Status CheckPlacements(const ShardPlacements& placements, const CollectionConfig& config,
+                       const Catalog& catalog) {
+  const auto shard_count = static_cast<size_t>(placements.size());
   if (shard_count == 0 || shard_count > kShardCountMax) {
     return InvalidArgument(fmt::format("a collection cannot have {} shards", shard_count));
   }
-  for (const std::vector<NodeId>& nodes : placements) {
+  for (const pb::ShardPlacement& placement : placements) {
+    const std::vector<NodeId> nodes = IdsOf<NodeId>(placement.nodes());
     if (nodes.empty() || nodes.size() > config.replication_factor) {
       return InvalidArgument("a shard's placement does not match the replication_factor");
     }
@@ -318,35 +339,34 @@ AliasTargets AliasTargetsOf(const Catalog& catalog) {
   return targets;
 }
 
-Status ChangeAlias(const cluster::AliasChange& change, const Catalog& catalog,
-                   AliasTargets* targets) {
-  std::string collection = change.collection;
-  if (!change.rename_from.empty()) {
-    const auto renamed = targets->find(change.rename_from);
+Status ChangeAlias(const pb::AliasChange& change, const Catalog& catalog, AliasTargets* targets) {
+  std::string collection = change.collection();
+  if (!change.rename_from().empty()) {
+    const auto renamed = targets->find(change.rename_from());
     if (renamed == targets->end()) {
-      return InvalidArgument(fmt::format("alias '{}' does not exist", change.rename_from));
+      return InvalidArgument(fmt::format("alias '{}' does not exist", change.rename_from()));
     }
     collection = std::move(renamed->second);
     targets->erase(renamed);
   }
   if (collection.empty()) {
-    targets->erase(change.alias);
+    targets->erase(change.alias());
     return OkStatus();
   }
-  if (catalog.collections.contains(change.alias)) {
-    return MakeError(
-        Reason::kCollectionExists,
-        fmt::format("cannot create alias '{}': a collection with that name exists", change.alias));
+  if (catalog.collections.contains(change.alias())) {
+    return MakeError(Reason::kCollectionExists,
+                     fmt::format("cannot create alias '{}': a collection with that name exists",
+                                 change.alias()));
   }
   if (!catalog.collections.contains(collection)) return CollectionNotFound(collection);
-  (*targets)[change.alias] = std::move(collection);
+  (*targets)[change.alias()] = std::move(collection);
   return OkStatus();
 }
 
-StatusOr<CommandResult> Apply(const ChangeAliases& command, int64_t, Catalog* catalog) {
+StatusOr<CommandResult> Apply(const pb::ChangeAliases& command, Catalog* catalog) {
   const AliasTargets before = AliasTargetsOf(*catalog);
   AliasTargets targets = before;
-  for (const cluster::AliasChange& change : command.changes) {
+  for (const pb::AliasChange& change : command.changes()) {
     VECTRON_RETURN_IF_ERROR(ChangeAlias(change, *catalog, &targets));
   }
   if (targets == before) return CommandResult{0, catalog->map_version};
@@ -363,24 +383,27 @@ StatusOr<CommandResult> Apply(const ChangeAliases& command, int64_t, Catalog* ca
   return CommandResult{0, ++catalog->map_version};
 }
 
-StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, Catalog* catalog) {
+StatusOr<CommandResult> Apply(const pb::CreateCollection& command, int64_t time_ms,
+                              Catalog* catalog) {
   if (catalog->cluster_id.empty()) return NotInitialized();
-  VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(command.config));
-  VECTRON_RETURN_IF_ERROR(cluster::ValidateAttributes(command.attributes));
-  if (command.config.replication_factor == 0) return ZeroReplicationFactorError();
-  const auto existing = catalog->collections.find(command.config.name);
+  VECTRON_ASSIGN_OR_RETURN(const cluster::CollectionSettings settings,
+                           FromProto(command.settings()));
+  VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(settings.config));
+  VECTRON_RETURN_IF_ERROR(cluster::ValidateAttributes(settings.attributes));
+  if (settings.config.replication_factor == 0) return ZeroReplicationFactorError();
+  const auto existing = catalog->collections.find(settings.config.name);
   if (existing != catalog->collections.end()) {
-    return CollectionExistsError(command.config, existing->second.config);
+    return CollectionExistsError(settings.config, existing->second.config);
   }
   const AliasTargets targets = AliasTargetsOf(*catalog);
-  if (const auto alias = targets.find(command.config.name); alias != targets.end()) {
+  if (const auto alias = targets.find(settings.config.name); alias != targets.end()) {
     return InvalidArgument(
         fmt::format("'{}' is an alias of collection '{}'", alias->first, alias->second));
   }
-  VECTRON_RETURN_IF_ERROR(CheckPlacements(command.placements, command.config, *catalog));
-  const auto shard_count = static_cast<uint32_t>(command.placements.size());
+  VECTRON_RETURN_IF_ERROR(CheckPlacements(command.placements(), settings.config, *catalog));
+  const auto shard_count = static_cast<uint32_t>(command.placements_size());
   const std::vector<HashRange> ranges =
-      command.ranges.empty() ? SplitHashSpace(shard_count) : command.ranges;
+      settings.initial_ranges.empty() ? SplitHashSpace(shard_count) : settings.initial_ranges;
   if (ranges.size() != shard_count || !IsPartitionOf(ranges, {})) {
     return InvalidArgument("the shards must cover the hash space");
   }
@@ -388,15 +411,15 @@ StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, 
   cluster::CollectionInfo info;
   info.id = catalog->next_collection;
   catalog->next_collection = CollectionId(info.id.value() + 1);
-  info.config = command.config;
+  info.config = settings.config;
   // A configuration that was restored from a backup still has the `added_version` values of the
   // original collection, so reset them.
   for (VectorConfig& vector : info.config.vectors) vector.added_version = 0;
-  info.attributes = command.attributes;
+  info.attributes = settings.attributes;
   if (info.config.shard_count == 0) info.config.shard_count = shard_count;
   info.created_at_ms = time_ms;
-  for (size_t i = 0; i < ranges.size(); ++i) {
-    info.shards.push_back(AllocateShard(info.id, ranges[i], command.placements[i], catalog));
+  for (int i = 0; i < command.placements_size(); ++i) {
+    info.shards.push_back(AllocateShard(info.id, ranges[i], command.placements(i), catalog));
   }
   const CommandResult result{info.id.value(), ++catalog->map_version};
   catalog->collections.emplace(info.config.name, std::move(info));
@@ -404,8 +427,8 @@ StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, 
   return result;
 }
 
-StatusOr<CommandResult> Apply(const DropCollection& command, int64_t, Catalog* catalog) {
-  const auto found = catalog->collections.find(command.name);
+CommandResult DropIfExists(const std::string& name, Catalog* catalog) {
+  const auto found = catalog->collections.find(name);
   if (found == catalog->collections.end()) return CommandResult{0, catalog->map_version};
   for (const cluster::ShardInfo* shard : found->second.AllShards()) AddTombstones(*shard, catalog);
   const CommandResult result{found->second.id.value(), ++catalog->map_version};
@@ -426,7 +449,8 @@ void AddAvailableAliases(const std::vector<std::string>& candidates, const Catal
   std::sort(info->aliases.begin(), info->aliases.end());
 }
 
-StatusOr<CommandResult> Apply(const PublishCollection& command, int64_t time_ms, Catalog* catalog) {
+StatusOr<CommandResult> Apply(const pb::PublishCollection& message, Catalog* catalog) {
+  const cluster::PublishCollection command = FromProto(message);
   VECTRON_RETURN_IF_ERROR(ValidateNewCollectionName(command.name));
   VECTRON_RETURN_IF_ERROR(cluster::ValidateAttributes(command.attributes));
   const auto existing = catalog->collections.find(command.name);
@@ -450,18 +474,18 @@ StatusOr<CommandResult> Apply(const PublishCollection& command, int64_t time_ms,
   info.config.name = command.name;
   info.attributes = command.attributes;
   info.aliases = exists ? existing->second.aliases : std::vector<std::string>();
-  VECTRON_CHECK_OK(Apply(DropCollection{command.name}, time_ms, catalog));
+  DropIfExists(command.name, catalog);
   const auto published = catalog->collections.emplace(command.name, std::move(info)).first;
   AddAvailableAliases(command.aliases, *catalog, &published->second);
   SettleProvisionalReplication(catalog);
   return CommandResult{command.id.value(), ++catalog->map_version};
 }
 
-StatusOr<CommandResult> Apply(const SetReplicationFactor& command, int64_t, Catalog* catalog) {
-  const auto found = catalog->collections.find(command.collection);
-  if (found == catalog->collections.end()) return CollectionNotFound(command.collection);
+StatusOr<CommandResult> Apply(const pb::SetReplicationFactor& command, Catalog* catalog) {
+  const auto found = catalog->collections.find(command.collection());
+  if (found == catalog->collections.end()) return CollectionNotFound(command.collection());
   CollectionConfig config = found->second.config;
-  config.replication_factor = command.replication_factor;
+  config.replication_factor = command.replication_factor();
   // A restore sets the factor that its backup had, which may be provisional.
   if (!IsStagingName(config.name)) config.is_replication_provisional = false;
   VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(config));
@@ -503,7 +527,8 @@ bool HasSameFields(const std::vector<VectorConfig>& a, const std::vector<VectorC
   return std::equal(a.begin(), a.end(), b.begin(), b.end(), IsSameVectorSpace);
 }
 
-StatusOr<CommandResult> Apply(const ChangeSettings& command, int64_t, Catalog* catalog) {
+StatusOr<CommandResult> Apply(const pb::ChangeSettings& message, Catalog* catalog) {
+  VECTRON_ASSIGN_OR_RETURN(const cluster::ChangeSettings command, FromProto(message));
   const auto found = catalog->collections.find(command.from.config.name);
   if (found == catalog->collections.end()) return CollectionNotFound(command.from.config.name);
   VECTRON_RETURN_IF_ERROR(CheckOnlyMutableSettingsDiffer(command.from.config, command.to.config));
@@ -544,7 +569,8 @@ StatusOr<CommandResult> Apply(const ChangeSettings& command, int64_t, Catalog* c
   return CommandResult{info.id.value(), catalog->map_version};
 }
 
-StatusOr<CommandResult> Apply(const SetPayloadIndex& command, int64_t, Catalog* catalog) {
+StatusOr<CommandResult> Apply(const pb::SetPayloadIndex& message, Catalog* catalog) {
+  VECTRON_ASSIGN_OR_RETURN(const cluster::SetPayloadIndex command, IndexChangeOf(message));
   const auto found = catalog->collections.find(command.collection);
   if (found == catalog->collections.end()) return CollectionNotFound(command.collection);
   PayloadSchema schema = found->second.payload_schema;
@@ -586,13 +612,14 @@ GroupMembers FindGroup(GroupId group, Catalog* catalog) {
 
 // Promotes the group's joining replicas and tombstones its leaving ones. Returns false if
 // `completion` is stale or changes nothing.
-bool CompleteChange(const CompletedChange& completion, Catalog* catalog) {
-  const GroupMembers group = FindGroup(completion.group, catalog);
-  if (group.replicas == nullptr || *group.conf_version != completion.conf_version) return false;
+bool CompleteChange(const pb::CompletedChange& completion, Catalog* catalog) {
+  const GroupId id(completion.group());
+  const GroupMembers group = FindGroup(id, catalog);
+  if (group.replicas == nullptr || *group.conf_version != completion.conf_version()) return false;
   std::vector<ShardReplica> members;
   for (ShardReplica replica : *group.replicas) {
     if (replica.state == ReplicaState::kLeaving) {
-      AddTombstone(completion.group, replica, catalog);
+      AddTombstone(id, replica, catalog);
       continue;
     }
     replica.state = ReplicaState::kMember;
@@ -620,10 +647,12 @@ bool CanHost(GroupId group, NodeId node, const std::vector<ShardReplica>& replic
 }
 
 // Returns false, and changes nothing, if `change` is stale or invalid.
-bool ApplyReplicaChange(const ReplicaChange& change, Catalog* catalog) {
-  const GroupMembers group = FindGroup(change.group, catalog);
-  if (group.replicas == nullptr || *group.conf_version != change.conf_version) return false;
-  if (change.empty() || (group.read_replicas == nullptr && !change.add_read.empty())) return false;
+bool ApplyReplicaChange(const pb::ReplicaChange& change, Catalog* catalog) {
+  const GroupId group_id(change.group());
+  const GroupMembers group = FindGroup(group_id, catalog);
+  if (group.replicas == nullptr || *group.conf_version != change.conf_version()) return false;
+  if (IsEmpty(change) || (group.read_replicas == nullptr && !change.add_read_nodes().empty()))
+    return false;
   std::vector<ShardReplica> read_replicas;
   if (group.read_replicas != nullptr) read_replicas = *group.read_replicas;
   std::vector<ShardReplica> replicas = *group.replicas;
@@ -636,10 +665,10 @@ bool ApplyReplicaChange(const ReplicaChange& change, Catalog* catalog) {
     found->state = is_leaving ? ReplicaState::kLeaving : ReplicaState::kMember;
     return true;
   };
-  for (const ReplicaId id : change.remove) {
+  for (const ReplicaId id : IdsOf<ReplicaId>(change.remove_replicas())) {
     if (!set_leaving(id, true)) return false;
   }
-  for (const ReplicaId id : change.keep) {
+  for (const ReplicaId id : IdsOf<ReplicaId>(change.keep_replicas())) {
     if (!set_leaving(id, false)) return false;
   }
   ReplicaId next = catalog->next_replica;
@@ -650,8 +679,8 @@ bool ApplyReplicaChange(const ReplicaChange& change, Catalog* catalog) {
     return ShardReplica{std::exchange(next, ReplicaId(next.value() + 1)), node,
                         ReplicaState::kJoining};
   };
-  for (const NodeId node : change.add) {
-    if (!CanHost(change.group, node, replicas, *catalog)) return false;
+  for (const NodeId node : IdsOf<NodeId>(change.add_nodes())) {
+    if (!CanHost(group_id, node, replicas, *catalog)) return false;
     const auto promoted =
         std::find_if(read_replicas.begin(), read_replicas.end(),
                      [node](const auto& replica) { return replica.node == node; });
@@ -662,9 +691,9 @@ bool ApplyReplicaChange(const ReplicaChange& change, Catalog* catalog) {
     replicas.push_back({promoted->replica, node, ReplicaState::kJoining});
     read_replicas.erase(promoted);
   }
-  for (const NodeId node : change.add_read) {
-    if (!CanHost(change.group, node, replicas, *catalog) ||
-        !CanHost(change.group, node, read_replicas, *catalog)) {
+  for (const NodeId node : IdsOf<NodeId>(change.add_read_nodes())) {
+    if (!CanHost(group_id, node, replicas, *catalog) ||
+        !CanHost(group_id, node, read_replicas, *catalog)) {
       return false;
     }
     read_replicas.push_back(allocate(node));
@@ -679,54 +708,56 @@ bool ApplyReplicaChange(const ReplicaChange& change, Catalog* catalog) {
   *group.replicas = std::move(replicas);
   if (group.read_replicas != nullptr) group.read_replicas->clear();
   for (ShardReplica& replica : read_replicas) {
-    const auto is_in = [&](const std::vector<ReplicaId>& ids) {
-      return std::find(ids.begin(), ids.end(), replica.replica) != ids.end();
+    const auto is_in = [&](const google::protobuf::RepeatedField<uint64_t>& ids) {
+      return std::find(ids.begin(), ids.end(), replica.replica.value()) != ids.end();
     };
-    if (is_in(change.caught_up_read)) replica.state = ReplicaState::kMember;
-    is_in(change.remove_read) ? AddTombstone(change.group, replica, catalog)
-                              : group.read_replicas->push_back(replica);
+    if (is_in(change.caught_up_read_replicas())) replica.state = ReplicaState::kMember;
+    is_in(change.remove_read_replicas()) ? AddTombstone(group_id, replica, catalog)
+                                         : group.read_replicas->push_back(replica);
   }
   ++*group.conf_version;
   catalog->next_replica = next;
   return true;
 }
 
-StatusOr<CommandResult> Apply(const ChangePlacementGroup& command, int64_t, Catalog* catalog) {
-  if (command.change.group != kPlacementGroup || command.size > kPlacementSizeMax) {
+StatusOr<CommandResult> Apply(const pb::ChangePlacementGroup& command, Catalog* catalog) {
+  if (GroupId(command.change().group()) != kPlacementGroup || command.size() > kPlacementSizeMax) {
     return InvalidArgument("invalid change to the placement group");
   }
-  if (!ApplyReplicaChange(command.change, catalog)) {
+  if (!ApplyReplicaChange(command.change(), catalog)) {
     return MakeError(Reason::kStaleEpoch, "the placement group's membership changed concurrently");
   }
-  catalog->placement_size = command.size;
+  catalog->placement_size = command.size();
   return CommandResult{0, ++catalog->map_version};
 }
 
 // Returns false, and changes nothing, if `command` is stale or invalid.
-bool ApplyResharding(const BeginResharding& command, Catalog* catalog) {
-  const auto found = catalog->collections.find(command.collection);
+bool StartResharding(const pb::BeginResharding& command, Catalog* catalog) {
+  const auto found = catalog->collections.find(command.collection());
   if (found == catalog->collections.end()) return false;
   cluster::CollectionInfo& info = found->second;
-  const auto first = std::search(info.shards.begin(), info.shards.end(), command.sources.begin(),
-                                 command.sources.end(),
-                                 [](const auto& shard, ShardId id) { return shard.id == id; });
+  const std::vector<ShardId> sources = IdsOf<ShardId>(command.sources());
+  const auto first =
+      std::search(info.shards.begin(), info.shards.end(), sources.begin(), sources.end(),
+                  [](const auto& shard, ShardId id) { return shard.id == id; });
   if (info.resharding.has_value() || info.pending_change_scope != FenceScope::kNone ||
-      info.fence_version() != command.fence_version ||
-      info.requested_shard_count != command.requested_shard_count || command.sources.empty() ||
-      first == info.shards.end() || command.start_index == LogIndex()) {
+      info.fence_version() != command.fence_version() ||
+      info.requested_shard_count != command.requested_shard_count() || sources.empty() ||
+      first == info.shards.end() || command.start_index() == 0) {
     return false;
   }
-  const HashRange range{first->range.first, first[std::ssize(command.sources) - 1].range.last};
-  if (!IsPartitionOf(command.ranges, range) || command.placements.size() != command.ranges.size() ||
-      !CheckPlacements(command.placements, info.config, *catalog).ok()) {
+  const HashRange range{first->range.first, first[std::ssize(sources) - 1].range.last};
+  const std::vector<HashRange> ranges = FromProto(command.ranges());
+  if (!IsPartitionOf(ranges, range) || command.placements_size() != command.ranges_size() ||
+      !CheckPlacements(command.placements(), info.config, *catalog).ok()) {
     return false;
   }
-  info.resharding = cluster::Resharding{command.sources, {}};
-  for (size_t i = 0; i < command.ranges.size(); ++i) {
+  info.resharding = cluster::Resharding{sources, {}};
+  for (int i = 0; i < command.placements_size(); ++i) {
     cluster::ShardInfo& target = info.resharding->targets.emplace_back(
-        AllocateShard(info.id, command.ranges[i], command.placements[i], catalog));
+        AllocateShard(info.id, ranges[i], command.placements(i), catalog));
     target.fence = first->fence;
-    target.start_index = command.start_index;
+    target.start_index = LogIndex(command.start_index());
   }
   return true;
 }
@@ -741,18 +772,19 @@ void SettleShardCount(cluster::CollectionInfo* info) {
   info->config.shard_count = std::exchange(info->requested_shard_count, 0);
 }
 
-bool ApplyResharding(const AdvanceResharding& command, Catalog* catalog) {
-  const auto found = catalog->collections.find(command.collection);
-  if (found == catalog->collections.end()) return false;
+// Returns false, and changes nothing, if `command` is stale or invalid.
+bool TakeReshardingStep(const pb::AdvanceResharding& command, Catalog* catalog) {
+  const StatusOr<ReshardingStep> step = StepOf(command);
+  const auto found = catalog->collections.find(command.collection());
+  if (!step.ok() || found == catalog->collections.end()) return false;
   cluster::CollectionInfo& info = found->second;
-  using Step = AdvanceResharding::Step;
-  if (!info.IsTarget(command.first_target) ||
-      info.resharding->is_switching != (command.step == Step::kPublish)) {
+  if (!info.IsTarget(ShardId(command.first_target())) ||
+      info.resharding->is_switching != (*step == ReshardingStep::kPublish)) {
     return false;
   }
-  if (command.step == Step::kSwitch) {
+  if (*step == ReshardingStep::kSwitch) {
     info.resharding->is_switching = true;
-  } else if (command.step == Step::kAbort) {
+  } else if (*step == ReshardingStep::kAbort) {
     AbortResharding(&info, catalog);
   } else {
     for (const ShardId source : info.resharding->sources)
@@ -763,12 +795,12 @@ bool ApplyResharding(const AdvanceResharding& command, Catalog* catalog) {
   return true;
 }
 
-StatusOr<CommandResult> Apply(const RequestShardCount& command, int64_t, Catalog* catalog) {
-  const auto found = catalog->collections.find(command.collection);
-  if (found == catalog->collections.end()) return CollectionNotFound(command.collection);
-  if (command.shard_count > kShardCountMax) return InvalidArgument("too many shards");
+StatusOr<CommandResult> Apply(const pb::RequestShardCount& command, Catalog* catalog) {
+  const auto found = catalog->collections.find(command.collection());
+  if (found == catalog->collections.end()) return CollectionNotFound(command.collection());
+  if (command.shard_count() > kShardCountMax) return InvalidArgument("too many shards");
   cluster::CollectionInfo& info = found->second;
-  if (std::exchange(info.requested_shard_count, command.shard_count) != command.shard_count) {
+  if (std::exchange(info.requested_shard_count, command.shard_count()) != command.shard_count()) {
     AbortResharding(&info, catalog);
     SettleShardCount(&info);
     ++catalog->map_version;
@@ -776,71 +808,70 @@ StatusOr<CommandResult> Apply(const RequestShardCount& command, int64_t, Catalog
   return CommandResult{info.id.value(), catalog->map_version};
 }
 
-StatusOr<CommandResult> Apply(const UpdateReplicas& command, int64_t, Catalog* catalog) {
+StatusOr<CommandResult> Apply(const pb::UpdateReplicas& command, Catalog* catalog) {
   bool has_updates = false;
-  for (const CompletedChange& completion : command.completed)
+  for (const pb::CompletedChange& completion : command.completed())
     has_updates |= CompleteChange(completion, catalog);
-  for (const cluster::Tombstone& tombstone : command.destroyed) {
-    has_updates |= catalog->tombstones.erase(tombstone) > 0;
-  }
+  for (const pb::Tombstone& tombstone : command.destroyed())
+    has_updates |= catalog->tombstones.erase(FromProto(tombstone)) > 0;
   uint64_t applied_count = 0;
-  for (const ReplicaChange& change : command.changes)
+  for (const pb::ReplicaChange& change : command.changes())
     applied_count += ApplyReplicaChange(change, catalog) ? 1 : 0;
-  for (const BeginResharding& begun : command.begun) has_updates |= ApplyResharding(begun, catalog);
-  for (const AdvanceResharding& step : command.advanced)
-    has_updates |= ApplyResharding(step, catalog);
+  for (const pb::BeginResharding& begin : command.begun())
+    has_updates |= StartResharding(begin, catalog);
+  for (const pb::AdvanceResharding& advance : command.advanced())
+    has_updates |= TakeReshardingStep(advance, catalog);
   if (has_updates || applied_count > 0) ++catalog->map_version;
   return CommandResult{applied_count, catalog->map_version};
 }
 
-StatusOr<CommandResult> Apply(const RecoverShard& command, int64_t, Catalog* catalog) {
-  const GroupId id = GroupOf(command.shard);
+StatusOr<CommandResult> Apply(const pb::RecoverShard& command, Catalog* catalog) {
+  const ShardId shard(command.shard());
+  const GroupId id = GroupOf(shard);
   const GroupMembers group = FindGroup(id, catalog);
-  if (group.replicas == nullptr || *group.conf_version != command.conf_version) {
+  if (group.replicas == nullptr || *group.conf_version != command.conf_version()) {
     return MakeError(Reason::kStaleEpoch,
-                     fmt::format("shard {} changed concurrently", command.shard.value()));
+                     fmt::format("shard {} changed concurrently", shard.value()));
   }
   std::vector<ShardReplica> copies;
-  if (group.collection != nullptr) copies = group.collection->FindShard(command.shard)->Copies();
+  if (group.collection != nullptr) copies = group.collection->FindShard(shard)->Copies();
   // The catalog's version is part of the state that all members have at this entry.
   const bool is_enabled = IsEnabled(kEmptiedSources, catalog->cluster_version);
-  if (command.refill_node != NodeId()) {
+  if (const NodeId node(command.refill_node()); node != NodeId()) {
     const bool is_abandoned = std::all_of(copies.begin(), copies.end(), [&](const auto& copy) {
       return catalog->nodes.at(copy.node).state == NodeState::kRemoved;
     });
     if (copies.empty() ||
-        !(CanStartEmpty(*group.collection, command.shard) || (is_enabled && is_abandoned)) ||
-        !CanHost(id, command.refill_node, is_enabled ? std::vector<ShardReplica>() : copies,
-                 *catalog)) {
+        !(CanStartEmpty(*group.collection, shard) || (is_enabled && is_abandoned)) ||
+        !CanHost(id, node, is_enabled ? std::vector<ShardReplica>() : copies, *catalog)) {
       return MakeError(Reason::kStaleEpoch, "the resharding changed concurrently");
     }
     for (const ShardReplica& replica : copies) AddTombstone(id, replica, catalog);
     KeepRemovedReplicas(id, group.collection->id, catalog);
-    *group.replicas = {{AllocateReplicaId(catalog), command.refill_node}};
+    *group.replicas = {{AllocateReplicaId(catalog), node}};
     group.read_replicas->clear();
     *group.conf_version = 1;  // That of a new group.
     return CommandResult{group.replicas->front().replica.value(), ++catalog->map_version};
   }
   const auto survivor = std::find_if(copies.begin(), copies.end(), [&](const auto& replica) {
-    return replica.replica == command.survivor;
+    return replica.replica == ReplicaId(command.survivor());
   });
   if (survivor == copies.end()) {
     return InvalidArgument(
-        fmt::format("shard {} has no replica {}", command.shard.value(), command.survivor.value()));
+        fmt::format("shard {} has no replica {}", shard.value(), command.survivor()));
   }
   // Use a new replica id, so that messages from the old group's other members are ignored.
   const ShardReplica replacement{AllocateReplicaId(catalog), survivor->node, ReplicaState::kMember,
                                  survivor->replica};
   for (const ShardReplica& replica : copies) {
-    if (replica.replica != command.survivor) AddTombstone(id, replica, catalog);
+    if (replica.replica != survivor->replica) AddTombstone(id, replica, catalog);
   }
   KeepRemovedReplicas(id, group.collection->id, catalog);
   *group.replicas = {replacement};
   group.read_replicas->clear();
   ++*group.conf_version;
   // From version 2 on, the planner aborts, once it knows that the survivor is not sealed.
-  if (!is_enabled && group.collection->IsSource(command.shard))
-    AbortResharding(group.collection, catalog);
+  if (!is_enabled && group.collection->IsSource(shard)) AbortResharding(group.collection, catalog);
   return CommandResult{replacement.replica.value(), ++catalog->map_version};
 }
 
@@ -878,20 +909,21 @@ void AdvanceIdCounters(Catalog* catalog) {
   catalog->next_replica = ReplicaId(catalog->next_replica.value() + kRecoveryIdGap);
 }
 
-StatusOr<CommandResult> Apply(const RecoverPlacement& command, int64_t, Catalog* catalog) {
-  const ShardReplica& member = command.member;
+StatusOr<CommandResult> Apply(const pb::RecoverPlacement& command, Catalog* catalog) {
+  VECTRON_ASSIGN_OR_RETURN(const ShardReplica member, FromProto(command.member()));
+  VECTRON_ASSIGN_OR_RETURN(const Catalog newer, CatalogFromProto(command.newer()));
   for (const ShardReplica& replica : catalog->placement.replicas) {
     if (replica.replica == member.replica) return CommandResult{0, catalog->map_version};
   }
-  if (!(command.newer.has_value() ? *command.newer : *catalog).nodes.contains(member.node)) {
+  if (!(command.has_newer() ? newer : *catalog).nodes.contains(member.node)) {
     return InvalidArgument(fmt::format("node {} does not exist", member.node.value()));
   }
-  if (command.newer.has_value()) {
+  if (command.has_newer()) {
     // The cluster id is empty if this member joined late and has received none of the log.
-    if (catalog->cluster_id.empty()) catalog->cluster_id = command.newer->cluster_id;
-    CopyMapFields(*command.newer, catalog);
+    if (catalog->cluster_id.empty()) catalog->cluster_id = newer.cluster_id;
+    CopyMapFields(newer, catalog);
   }
-  for (const NodeId node : command.lost_nodes) {
+  for (const NodeId node : IdsOf<NodeId>(command.lost_nodes())) {
     const auto found = catalog->nodes.find(node);
     if (found != catalog->nodes.end()) RemovePermanently(&found->second, catalog);
   }
@@ -911,9 +943,10 @@ void RaiseShardFences(const Fence& fence, cluster::CollectionInfo* info) {
   ForEachShard(info, [&](cluster::ShardInfo& shard) { shard.fence.RaiseTo(fence); });
 }
 
-StatusOr<CommandResult> Apply(const RaiseFences& command, int64_t, Catalog* catalog) {
+StatusOr<CommandResult> Apply(const pb::RaiseFences& command, Catalog* catalog) {
+  VECTRON_ASSIGN_OR_RETURN(const FenceScopes scopes, ScopesOf(command));
   const uint64_t version = catalog->map_version + 1;
-  for (const auto& [name, scope] : command.scopes) {
+  for (const auto& [name, scope] : scopes) {
     const auto found = catalog->collections.find(name);
     if (found == catalog->collections.end() ||
         ScopeIncludes(found->second.pending_change_scope, scope))
@@ -923,6 +956,12 @@ StatusOr<CommandResult> Apply(const RaiseFences& command, int64_t, Catalog* cata
     catalog->map_version = version;
   }
   return CommandResult{0, catalog->map_version};
+}
+
+FenceVersions VersionsOf(const pb::FenceVersions& message) {
+  FenceVersions fences;
+  for (const auto& entry : message.entries()) fences[entry.collection()] = entry.version();
+  return fences;
 }
 
 // Clears `pending_change_scope` of each collection whose fence version equals its entry in
@@ -938,13 +977,13 @@ bool ClearPendingChanges(const FenceVersions& fences, Catalog* catalog) {
   return cleared;
 }
 
-StatusOr<CommandResult> Apply(const AbortChanges& command, int64_t, Catalog* catalog) {
-  if (ClearPendingChanges(command.fences, catalog)) ++catalog->map_version;
+CommandResult AbortPendingChanges(const pb::FenceVersions& fences, Catalog* catalog) {
+  if (ClearPendingChanges(VersionsOf(fences), catalog)) ++catalog->map_version;
   return CommandResult{0, catalog->map_version};
 }
 
-StatusOr<CommandResult> Apply(const CreateApiKey& command, int64_t, Catalog* catalog) {
-  const ApiKey& key = command.key;
+StatusOr<CommandResult> AddApiKey(const pb::ApiKey& message, Catalog* catalog) {
+  VECTRON_ASSIGN_OR_RETURN(const ApiKey key, FromProto(message));
   VECTRON_RETURN_IF_ERROR(ValidateApiKey(key));
   for (const auto& [name, other] : catalog->api_keys) {
     if (other == key) return CommandResult{0, catalog->map_version};
@@ -962,28 +1001,75 @@ StatusOr<CommandResult> Apply(const CreateApiKey& command, int64_t, Catalog* cat
   return CommandResult{0, ++catalog->map_version};
 }
 
-StatusOr<CommandResult> Apply(const RevokeApiKey& command, int64_t, Catalog* catalog) {
-  if (catalog->api_keys.erase(command.name) == 0) {
-    return InvalidArgument(fmt::format("API key '{}' does not exist", command.name));
+StatusOr<CommandResult> RemoveApiKey(const std::string& name, Catalog* catalog) {
+  if (catalog->api_keys.erase(name) == 0) {
+    return InvalidArgument(fmt::format("API key '{}' does not exist", name));
   }
   return CommandResult{0, ++catalog->map_version};
 }
 
 StatusOr<CommandResult> ApplyBody(const Command& command, Catalog* catalog) {
-  return std::visit([&](const auto& body) { return Apply(body, command.time_ms, catalog); },
-                    command.body);
+  switch (command.command_case()) {
+    case Command::kInitCluster:
+      return Apply(command.init_cluster(), catalog);
+    case Command::kRegisterNode:
+      return Apply(command.register_node(), catalog);
+    case Command::kSetNodeState:
+      return Apply(command.set_node_state(), catalog);
+    case Command::kCreateCollection:
+      return Apply(command.create_collection(), command.time_ms(), catalog);
+    case Command::kDropCollection:
+      return DropIfExists(command.drop_collection().name(), catalog);
+    case Command::kPublishCollection:
+      return Apply(command.publish_collection(), catalog);
+    case Command::kChangeSettings:
+      return Apply(command.change_settings(), catalog);
+    case Command::kChangeAliases:
+      return Apply(command.change_aliases(), catalog);
+    case Command::kSetPayloadIndex:
+      return Apply(command.set_payload_index(), catalog);
+    case Command::kSetReplicationFactor:
+      return Apply(command.set_replication_factor(), catalog);
+    case Command::kRequestShardCount:
+      return Apply(command.request_shard_count(), catalog);
+    case Command::kCreateApiKey:
+      return AddApiKey(command.create_api_key(), catalog);
+    case Command::kRevokeApiKey:
+      return RemoveApiKey(command.revoke_api_key(), catalog);
+    case Command::kRaiseFences:
+      return Apply(command.raise_fences(), catalog);
+    case Command::kAbortChanges:
+      return AbortPendingChanges(command.abort_changes(), catalog);
+    case Command::kChangePlacementGroup:
+      return Apply(command.change_placement_group(), catalog);
+    case Command::kUpdateReplicas:
+      return Apply(command.update_replicas(), catalog);
+    case Command::kRecoverShard:
+      return Apply(command.recover_shard(), catalog);
+    case Command::kRecoverPlacement:
+      return Apply(command.recover_placement(), catalog);
+    case Command::COMMAND_NOT_SET:
+      break;
+  }
+  return cluster::catalog_proto::Malformed("command");
 }
 
 }  // namespace
 
+bool IsEmpty(const pb::ReplicaChange& change) {
+  return change.add_nodes().empty() && change.remove_replicas().empty() &&
+         change.keep_replicas().empty() && change.add_read_nodes().empty() &&
+         change.remove_read_replicas().empty() && change.caught_up_read_replicas().empty();
+}
+
 StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog) {
-  if (!command.enforced_fences.has_value()) return ApplyBody(command, catalog);
+  if (!command.has_enforced_fences()) return ApplyBody(command, catalog);
   Catalog changed = *catalog;
   VECTRON_ASSIGN_OR_RETURN(const CommandResult result, ApplyBody(command, &changed));
   const FenceScopes scopes = RequiredFences(*catalog, changed);
   VECTRON_ASSIGN_OR_RETURN(const FenceVersions required_fences,
                            CheckFencesRaised(scopes, *catalog));
-  if (required_fences != *command.enforced_fences) {
+  if (required_fences != VersionsOf(command.enforced_fences())) {
     return MakeError(Reason::kStaleEpoch,
                      "the fences required by the change are no longer the enforced ones");
   }

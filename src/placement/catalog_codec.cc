@@ -1,10 +1,29 @@
 #include "placement/catalog_codec.h"
 
 #include "base/check.h"
-#include "placement/codec_helpers.h"
+#include "cluster/catalog_proto.h"
 
 namespace vectron::placement {
 namespace {
+
+using cluster::catalog_proto::FromProto;
+using cluster::catalog_proto::Malformed;
+using cluster::catalog_proto::Serialize;
+using cluster::catalog_proto::ToProto;
+
+template <typename Message>
+StatusOr<Message> Parse(std::string_view bytes, std::string_view what) {
+  Message message;
+  if (bytes.size() > INT32_MAX ||
+      !message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+    return Malformed(what);
+  }
+  return message;
+}
+
+Status NormalizeStoredIndex(PayloadIndex* index) {
+  return NormalizePayloadIndex(index).ok() ? OkStatus() : Malformed("payload index");
+}
 
 StatusOr<cluster::CollectionInfo> DecodeStoredCollection(const pb::Collection& in) {
   VECTRON_ASSIGN_OR_RETURN(cluster::CollectionInfo info, FromProto(in));
@@ -28,7 +47,82 @@ Status CheckReplicaNodesExist(const std::vector<cluster::ShardReplica>& replicas
   return OkStatus();
 }
 
+// Tries the conversions that applying `command` needs, such as those from integers to enums.
+Status CheckValues(const Command& command) {
+  switch (command.command_case()) {
+    case Command::kInitCluster:
+      for (const pb::Node& node : command.init_cluster().initial_members())
+        VECTRON_RETURN_IF_ERROR(FromProto(node).status());
+      return OkStatus();
+    case Command::kSetNodeState:
+      return cluster::catalog_proto::NodeStateOf(command.set_node_state().state()).status();
+    case Command::kCreateCollection:
+      return FromProto(command.create_collection().settings()).status();
+    case Command::kChangeSettings:
+      return FromProto(command.change_settings()).status();
+    case Command::kSetPayloadIndex:
+      return IndexChangeOf(command.set_payload_index()).status();
+    case Command::kCreateApiKey:
+      return FromProto(command.create_api_key()).status();
+    case Command::kRaiseFences:
+      return ScopesOf(command.raise_fences()).status();
+    case Command::kUpdateReplicas:
+      for (const pb::AdvanceResharding& advance : command.update_replicas().advanced())
+        VECTRON_RETURN_IF_ERROR(StepOf(advance).status());
+      return OkStatus();
+    case Command::kRecoverPlacement:
+      VECTRON_RETURN_IF_ERROR(FromProto(command.recover_placement().member()).status());
+      return CatalogFromProto(command.recover_placement().newer()).status();
+    case Command::kRegisterNode:
+    case Command::kDropCollection:
+    case Command::kPublishCollection:
+    case Command::kChangeAliases:
+    case Command::kSetReplicationFactor:
+    case Command::kRequestShardCount:
+    case Command::kRevokeApiKey:
+    case Command::kAbortChanges:
+    case Command::kChangePlacementGroup:
+    case Command::kRecoverShard:
+      return OkStatus();
+    case Command::COMMAND_NOT_SET:
+      break;
+  }
+  return Malformed("command (written by a newer version?)");
+}
+
 }  // namespace
+
+std::string EncodeCommand(const Command& command) { return Serialize(command); }
+
+StatusOr<Command> DecodeCommand(std::string_view bytes) {
+  VECTRON_ASSIGN_OR_RETURN(Command command, Parse<Command>(bytes, "command"));
+  const size_t size = command.ByteSizeLong();
+  command.DiscardUnknownFields();
+  if (command.ByteSizeLong() != size) return Malformed("command (written by a newer version?)");
+  VECTRON_RETURN_IF_ERROR(CheckValues(command));
+  return command;
+}
+
+StatusOr<ReshardingStep> StepOf(const pb::AdvanceResharding& advance) {
+  if (advance.step() == 0 || advance.step() > static_cast<uint32_t>(ReshardingStep::kAbort))
+    return Malformed("resharding step");
+  return static_cast<ReshardingStep>(advance.step());
+}
+
+StatusOr<FenceScopes> ScopesOf(const pb::RaiseFences& raise) {
+  FenceScopes scopes;
+  for (const pb::RaiseFences::Entry& entry : raise.entries()) {
+    VECTRON_ASSIGN_OR_RETURN(scopes[entry.collection()],
+                             cluster::catalog_proto::FenceScopeOf(entry.scope()));
+  }
+  return scopes;
+}
+
+StatusOr<cluster::SetPayloadIndex> IndexChangeOf(const pb::SetPayloadIndex& change) {
+  VECTRON_ASSIGN_OR_RETURN(cluster::SetPayloadIndex result, FromProto(change));
+  if (result.index.has_value()) VECTRON_RETURN_IF_ERROR(NormalizeStoredIndex(&*result.index));
+  return result;
+}
 
 void CatalogToProto(const Catalog& catalog, pb::Catalog* out) {
   out->set_cluster_id(catalog.cluster_id);
@@ -91,6 +185,18 @@ StatusOr<Catalog> CatalogFromProto(const pb::Catalog& in) {
     }
   }
   return catalog;
+}
+
+std::string EncodeResult(const CommandResult& result) {
+  pb::CommandResult out;
+  out.set_id(result.id);
+  out.set_map_version(result.map_version);
+  return Serialize(out);
+}
+
+StatusOr<CommandResult> DecodeResult(std::string_view bytes) {
+  VECTRON_ASSIGN_OR_RETURN(const pb::CommandResult in, Parse<pb::CommandResult>(bytes, "result"));
+  return CommandResult{in.id(), in.map_version()};
 }
 
 std::string EncodeCheckpoint(const CheckpointState& state) {

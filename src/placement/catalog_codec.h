@@ -16,7 +16,17 @@ namespace vectron::placement {
 // functions check the invariants that other code relies on, and return CORRUPTION if one is broken.
 
 std::string EncodeCommand(const Command& command);
+// Also rejects fields and enum values that only a newer version knows. Ignoring one that other
+// replicas act on would make this replica diverge.
 StatusOr<Command> DecodeCommand(std::string_view bytes);
+
+// These convert parts of a command. They fail only if DecodeCommand would.
+StatusOr<ReshardingStep> StepOf(const pb::AdvanceResharding& advance);
+StatusOr<FenceScopes> ScopesOf(const pb::RaiseFences& raise);
+StatusOr<cluster::SetPayloadIndex> IndexChangeOf(const pb::SetPayloadIndex& change);
+
+void CatalogToProto(const Catalog& catalog, pb::Catalog* out);
+StatusOr<Catalog> CatalogFromProto(const pb::Catalog& in);
 
 std::string EncodeResult(const CommandResult& result);
 StatusOr<CommandResult> DecodeResult(std::string_view bytes);

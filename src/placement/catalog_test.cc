@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "cluster/catalog_proto.h"
 #include "placement/testing/catalog_fixture.h"
 
 namespace vectron::placement {
@@ -18,8 +19,8 @@ using testing::Config;
 using testing::InitialMembers;
 using testing::Registration;
 
-// The catalog is the placement driver's replicated state. In these tests, a Command is written as
-// {time_ms, body}. A store id identifies a node's data directory.
+// The catalog is the placement driver's replicated state. A store id identifies a node's
+// data directory.
 
 Reason FailureReason(const Command& command, Catalog* catalog) {
   const Catalog before = *catalog;
@@ -36,14 +37,14 @@ std::string FailureMessage(const Command& command, Catalog* catalog) {
 TEST(CatalogTest, SecondInitClusterIsANoOp) {
   Catalog catalog = ClusterOf(1);
   const Catalog before = catalog;
-  ASSERT_TRUE(ApplyCommand({5, InitCluster{"c2", InitialMembers(3)}}, &catalog).ok());
+  ASSERT_TRUE(ApplyCommand(commands::InitCluster("c2", InitialMembers(3), 1), &catalog).ok());
   EXPECT_EQ(catalog, before);
   EXPECT_EQ(catalog.cluster_id, "c1");
 }
 
 TEST(CatalogTest, InitClusterRegistersInitialMembersAndPlacementGroup) {
   Catalog catalog;
-  ApplyOk({1, InitCluster{"c1", InitialMembers(6), 5}}, &catalog);
+  ApplyOk(commands::InitCluster("c1", InitialMembers(6), 5), &catalog);
   EXPECT_EQ(catalog.nodes.size(), 6u);
   EXPECT_EQ(catalog.next_node, NodeId(7));
   EXPECT_EQ(catalog.placement.conf_version, 1u);
@@ -55,16 +56,17 @@ TEST(CatalogTest, InitClusterRegistersInitialMembersAndPlacementGroup) {
 
 TEST(CatalogTest, RejectsCommandsBeforeInitAndInvalidInit) {
   Catalog catalog;
-  EXPECT_EQ(FailureReason({1, RegisterNode{}}, &catalog), Reason::kInternal);
-  EXPECT_EQ(FailureReason({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog),
+  EXPECT_EQ(FailureReason(commands::RegisterNode({}), &catalog), Reason::kInternal);
+  EXPECT_EQ(FailureReason(commands::CreateCollection({Config("a")}, {{NodeId(1)}}), &catalog),
             Reason::kInternal);
-  EXPECT_EQ(FailureReason({1, InitCluster{}}, &catalog), Reason::kInvalidArgument);
-  EXPECT_EQ(FailureReason({1, InitCluster{"c1", {}, 0}}, &catalog), Reason::kInvalidArgument);
-  EXPECT_EQ(FailureReason({1, InitCluster{"c1", InitialMembers(2), 3}}, &catalog),
+  EXPECT_EQ(FailureReason(commands::InitCluster("", {}, 1), &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason(commands::InitCluster("c1", {}, 0), &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason(commands::InitCluster("c1", InitialMembers(2), 3), &catalog),
             Reason::kInvalidArgument);
   std::vector<cluster::NodeInfo> duplicates = InitialMembers(2);
   duplicates[1].node = NodeId(1);
-  EXPECT_EQ(FailureReason({1, InitCluster{"c1", duplicates}}, &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason(commands::InitCluster("c1", duplicates, 1), &catalog),
+            Reason::kInvalidArgument);
 }
 
 TEST(CatalogTest, ReregisteredStoreKeepsItsNodeId) {
@@ -73,34 +75,37 @@ TEST(CatalogTest, ReregisteredStoreKeepsItsNodeId) {
   EXPECT_EQ(catalog.next_node, NodeId(4));
   const uint64_t version = catalog.map_version;
   // Re-registering unchanged is a no-op, with or without the node id.
-  EXPECT_EQ(ApplyOk({9, Registration(2)}, &catalog).id, 2u);
-  RegisterNode with_node_id = Registration(2);
-  with_node_id.info.node = NodeId(2);
+  EXPECT_EQ(ApplyOk(commands::RegisterNode(Registration(2)), &catalog).id, 2u);
+  cluster::RegisterRequest with_node_id = Registration(2);
+  with_node_id.node = NodeId(2);
   with_node_id.cluster_id = "c1";
-  EXPECT_EQ(ApplyOk({9, with_node_id}, &catalog).id, 2u);
+  EXPECT_EQ(ApplyOk(commands::RegisterNode(with_node_id), &catalog).id, 2u);
   EXPECT_EQ(catalog.map_version, version);
   // Re-register with a new address.
-  EXPECT_EQ(ApplyOk({9, Registration(2, "h:1")}, &catalog).map_version, version + 1);
+  EXPECT_EQ(ApplyOk(commands::RegisterNode(Registration(2, "h:1")), &catalog).map_version,
+            version + 1);
   EXPECT_EQ(catalog.nodes.at(NodeId(2)).addresses.internal, "h:1");
-  EXPECT_EQ(ApplyOk({9, Registration(99)}, &catalog).id, 4u);
+  EXPECT_EQ(ApplyOk(commands::RegisterNode(Registration(99)), &catalog).id, 4u);
 }
 
 TEST(CatalogTest, RejectsMismatchedNodeStoreOrClusterId) {
   Catalog catalog = ClusterOf(2);
-  RegisterNode unknown = Registration(50);
-  unknown.info.node = NodeId(9);
-  EXPECT_EQ(FailureMessage({1, unknown}, &catalog), "node 9 was never part of this cluster");
-  unknown.info.node = NodeId(2);
-  EXPECT_EQ(FailureMessage({1, unknown}, &catalog), "the data directory does not belong to node 2");
+  cluster::RegisterRequest unknown = Registration(50);
+  unknown.node = NodeId(9);
+  EXPECT_EQ(FailureMessage(commands::RegisterNode(unknown), &catalog),
+            "node 9 was never part of this cluster");
+  unknown.node = NodeId(2);
+  EXPECT_EQ(FailureMessage(commands::RegisterNode(unknown), &catalog),
+            "the data directory does not belong to node 2");
   unknown = Registration(2);
-  unknown.info.node = NodeId(1);
-  EXPECT_EQ(FailureMessage({1, unknown}, &catalog),
+  unknown.node = NodeId(1);
+  EXPECT_EQ(FailureMessage(commands::RegisterNode(unknown), &catalog),
             "the data directory belongs to node 2, not to node 1");
   unknown = Registration(2);
   unknown.cluster_id = "other";
-  EXPECT_EQ(FailureMessage({1, unknown}, &catalog),
+  EXPECT_EQ(FailureMessage(commands::RegisterNode(unknown), &catalog),
             "the node's data directory belongs to cluster other, but this is cluster c1");
-  EXPECT_EQ(FailureReason({1, RegisterNode{}}, &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason(commands::RegisterNode({}), &catalog), Reason::kInvalidArgument);
 }
 
 // A data directory has a generation: a number that only increases, plus a random nonce. A node that
@@ -108,9 +113,9 @@ TEST(CatalogTest, RejectsMismatchedNodeStoreOrClusterId) {
 TEST(CatalogTest, RejectsStaleCopyOfDataDirectory) {
   Catalog catalog = ClusterOf(2);
   const auto registration = [](uint64_t number, uint64_t nonce, uint64_t previous_nonce) {
-    RegisterNode command = Registration(2);
-    command.generation = {number, nonce, previous_nonce};
-    return Command{1, command};
+    cluster::RegisterRequest request = Registration(2);
+    request.generation = {number, nonce, previous_nonce};
+    return commands::RegisterNode(request);
   };
   const uint64_t map_version = catalog.map_version;
   ApplyOk(registration(1, 10, 0), &catalog);
@@ -137,49 +142,51 @@ TEST(CatalogTest, RejectsStaleCopyOfDataDirectory) {
 
 TEST(CatalogTest, AddressBelongsToAtMostOneNode) {
   Catalog catalog = ClusterOf(1);
-  ApplyOk({1, Registration(2, "h:1")}, &catalog);
-  EXPECT_EQ(FailureMessage({1, Registration(3, "h:1")}, &catalog),
+  ApplyOk(commands::RegisterNode(Registration(2, "h:1")), &catalog);
+  EXPECT_EQ(FailureMessage(commands::RegisterNode(Registration(3, "h:1")), &catalog),
             "address h:1 is in use by live node 2 and cannot be assigned to a new node");
   // A new node takes over the address of node 2, which is unreachable. No data depends on node 2,
   // so it is removed from the cluster.
-  RegisterNode replacement = Registration(3, "h:1");
-  replacement.displaced_node = NodeId(2);
-  replacement.remove_displaced = true;
-  EXPECT_EQ(ApplyOk({1, replacement}, &catalog).id, 3u);
+  Command replacement = commands::RegisterNode(Registration(3, "h:1"));
+  replacement.mutable_register_node()->set_displaced_node(2);
+  replacement.mutable_register_node()->set_remove_displaced(true);
+  EXPECT_EQ(ApplyOk(replacement, &catalog).id, 3u);
   EXPECT_EQ(catalog.nodes.at(NodeId(2)).state, NodeState::kRemoved);
-  EXPECT_NE(FailureMessage({1, Registration(2)}, &catalog)
+  EXPECT_NE(FailureMessage(commands::RegisterNode(Registration(2)), &catalog)
                 .find("was permanently removed from this cluster"),
             std::string::npos);
   // A new node takes over the address of node 3, whose data is still needed. Node 3 stays in the
   // cluster and may return at another address.
-  RegisterNode new_node = Registration(4, "h:1");
-  new_node.displaced_node = NodeId(3);
-  EXPECT_EQ(ApplyOk({1, new_node}, &catalog).id, 4u);
+  Command new_node = commands::RegisterNode(Registration(4, "h:1"));
+  new_node.mutable_register_node()->set_displaced_node(3);
+  EXPECT_EQ(ApplyOk(new_node, &catalog).id, 4u);
   EXPECT_EQ(catalog.nodes.at(NodeId(3)).addresses.internal, "");
-  EXPECT_EQ(ApplyOk({1, Registration(3, "h:2")}, &catalog).id, 3u);
+  EXPECT_EQ(ApplyOk(commands::RegisterNode(Registration(3, "h:2")), &catalog).id, 3u);
 }
 
 TEST(CatalogTest, RemovalIsPermanentAndRequiresCurrentMapVersion) {
   Catalog catalog = ClusterOf(2);
   const NodeId node(2);
-  ApplyOk({1, SetNodeState{node, NodeState::kDraining}}, &catalog);
+  ApplyOk(commands::SetNodeState(node, NodeState::kDraining), &catalog);
   const uint64_t version = catalog.map_version;
-  ApplyOk({1, SetNodeState{node, NodeState::kDraining}}, &catalog);
+  ApplyOk(commands::SetNodeState(node, NodeState::kDraining), &catalog);
   EXPECT_EQ(catalog.map_version, version) << "the state did not change";
-  ApplyOk({1, SetNodeState{node, NodeState::kUp}}, &catalog);
-  EXPECT_EQ(FailureReason({1, SetNodeState{node, NodeState::kRemoved, version}}, &catalog),
+  ApplyOk(commands::SetNodeState(node, NodeState::kUp), &catalog);
+  EXPECT_EQ(FailureReason(commands::SetNodeState(node, NodeState::kRemoved, version), &catalog),
             Reason::kStaleEpoch);
-  ApplyOk({1, SetNodeState{node, NodeState::kRemoved, version + 1}}, &catalog);
-  EXPECT_EQ(FailureReason({1, SetNodeState{node, NodeState::kUp}}, &catalog),
+  ApplyOk(commands::SetNodeState(node, NodeState::kRemoved, version + 1), &catalog);
+  EXPECT_EQ(FailureReason(commands::SetNodeState(node, NodeState::kUp), &catalog),
             Reason::kInvalidArgument);
-  EXPECT_EQ(FailureReason({1, SetNodeState{NodeId(9), NodeState::kUp}}, &catalog),
+  EXPECT_EQ(FailureReason(commands::SetNodeState(NodeId(9), NodeState::kUp), &catalog),
             Reason::kInvalidArgument);
 }
 
 TEST(CatalogTest, CreateCollectionCoversTheHashSpaceAndNeverReusesIds) {
   Catalog catalog = ClusterOf(2);
-  const CreateCollection create{Config("a"), {{NodeId(1)}, {NodeId(2)}, {NodeId(1)}}};
-  const CommandResult first = ApplyOk({1234, create}, &catalog);
+  Command create =
+      commands::CreateCollection({Config("a")}, {{NodeId(1)}, {NodeId(2)}, {NodeId(1)}});
+  create.set_time_ms(1234);
+  const CommandResult first = ApplyOk(create, &catalog);
   const cluster::CollectionInfo info = catalog.collections.at("a");
   EXPECT_EQ(info.config.shard_count, 3u);
   EXPECT_EQ(info.created_at_ms, 1234);
@@ -189,9 +196,9 @@ TEST(CatalogTest, CreateCollectionCoversTheHashSpaceAndNeverReusesIds) {
   EXPECT_EQ(info.shards[2].range.last, ~uint64_t{0});
   EXPECT_EQ(info.shards[1].replicas[0].node, NodeId(2));
 
-  EXPECT_EQ(ApplyOk({1, DropCollection{"a"}}, &catalog).id, first.id);
-  EXPECT_EQ(ApplyOk({1, DropCollection{"a"}}, &catalog).id, 0u);
-  ApplyOk({1, create}, &catalog);
+  EXPECT_EQ(ApplyOk(commands::DropCollection("a"), &catalog).id, first.id);
+  EXPECT_EQ(ApplyOk(commands::DropCollection("a"), &catalog).id, 0u);
+  ApplyOk(create, &catalog);
   const cluster::CollectionInfo recreated = catalog.collections.at("a");
   EXPECT_GT(recreated.id, info.id);
   EXPECT_GT(recreated.shards[0].id, info.shards[2].id);
@@ -201,7 +208,7 @@ TEST(CatalogTest, CreateCollectionCoversTheHashSpaceAndNeverReusesIds) {
 TEST(CatalogTest, CreateCollectionErrors) {
   Catalog catalog = ClusterOf(2);
   const auto create = [](CollectionConfig config, std::vector<std::vector<NodeId>> placements) {
-    return Command{1, CreateCollection{std::move(config), std::move(placements)}};
+    return commands::CreateCollection({std::move(config)}, std::move(placements));
   };
   ApplyOk(create(Config("a", 1), {{NodeId(1)}}), &catalog);
   EXPECT_EQ(FailureReason(create(Config("a", 1), {{NodeId(1)}}), &catalog),
@@ -225,12 +232,13 @@ TEST(CatalogTest, CreateCollectionErrors) {
 
 TEST(CatalogTest, PayloadIndexesBelongToTheirCollection) {
   Catalog catalog = ClusterOf(1);
-  const CreateCollection create{Config("a"), {{NodeId(1)}}};
-  ASSERT_TRUE(ApplyCommand({1, create}, &catalog).ok());
+  const Command create = commands::CreateCollection({Config("a")}, {{NodeId(1)}});
+  ASSERT_TRUE(ApplyCommand(create, &catalog).ok());
   const uint64_t version = catalog.map_version;
   const PayloadIndex keyword{.type = PayloadType::kKeyword, .is_tenant = true};
   const auto set = [&](const std::string& field, std::optional<PayloadIndex> index) {
-    const auto result = ApplyCommand({1, SetPayloadIndex{"a", field, std::move(index)}}, &catalog);
+    const auto result =
+        ApplyCommand(commands::SetPayloadIndex({"a", field, std::move(index)}), &catalog);
     EXPECT_TRUE(result.ok()) << result.status();
     return result->map_version;
   };
@@ -242,13 +250,13 @@ TEST(CatalogTest, PayloadIndexesBelongToTheirCollection) {
   EXPECT_EQ(set("city", std::nullopt), version + 3);
   EXPECT_TRUE(catalog.collections.at("a").payload_schema.empty());
 
-  EXPECT_EQ(FailureReason({1, SetPayloadIndex{"b", "city", keyword}}, &catalog),
+  EXPECT_EQ(FailureReason(commands::SetPayloadIndex({"b", "city", keyword}), &catalog),
             Reason::kCollectionNotFound);
   for (size_t i = 0; i < kPayloadIndexesMax; ++i) set("f" + std::to_string(i), keyword);
-  EXPECT_EQ(FailureReason({1, SetPayloadIndex{"a", "more", keyword}}, &catalog),
+  EXPECT_EQ(FailureReason(commands::SetPayloadIndex({"a", "more", keyword}), &catalog),
             Reason::kLimitExceeded);
-  ASSERT_TRUE(ApplyCommand({1, DropCollection{"a"}}, &catalog).ok());
-  ASSERT_TRUE(ApplyCommand({1, create}, &catalog).ok());
+  ASSERT_TRUE(ApplyCommand(commands::DropCollection("a"), &catalog).ok());
+  ASSERT_TRUE(ApplyCommand(create, &catalog).ok());
   EXPECT_TRUE(catalog.collections.at("a").payload_schema.empty());
 }
 
@@ -267,35 +275,38 @@ TEST(CatalogTest, CollectionExistsErrorReportsWhetherSettingsMatch) {
 
 TEST(CatalogTest, TheReplicationFactorCanBeChanged) {
   Catalog catalog = ClusterOf(1);
-  ApplyOk({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog);
+  ApplyOk(commands::CreateCollection({Config("a")}, {{NodeId(1)}}), &catalog);
   const uint64_t version = catalog.map_version;
-  ApplyOk({1, SetReplicationFactor{"a", 3}}, &catalog);
+  ApplyOk(commands::SetReplicationFactor("a", 3), &catalog);
   EXPECT_EQ(catalog.collections.at("a").config.replication_factor, 3u);
-  EXPECT_EQ(ApplyOk({1, SetReplicationFactor{"a", 3}}, &catalog).map_version, version + 1);
-  EXPECT_EQ(FailureReason({1, SetReplicationFactor{"a", 0}}, &catalog), Reason::kInvalidArgument);
-  EXPECT_EQ(FailureReason({1, SetReplicationFactor{"a", 99}}, &catalog), Reason::kLimitExceeded);
-  EXPECT_EQ(FailureReason({1, SetReplicationFactor{"b", 3}}, &catalog),
+  EXPECT_EQ(ApplyOk(commands::SetReplicationFactor("a", 3), &catalog).map_version, version + 1);
+  EXPECT_EQ(FailureReason(commands::SetReplicationFactor("a", 0), &catalog),
+            Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason(commands::SetReplicationFactor("a", 99), &catalog),
+            Reason::kLimitExceeded);
+  EXPECT_EQ(FailureReason(commands::SetReplicationFactor("b", 3), &catalog),
             Reason::kCollectionNotFound);
 }
 
 TEST(CatalogTest, ChangeSettingsRejectsConcurrentChangesAndChangesToImmutableSettings) {
   Catalog catalog = ClusterOf(1);
-  ApplyOk({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog);
+  ApplyOk(commands::CreateCollection({Config("a")}, {{NodeId(1)}}), &catalog);
   const cluster::CollectionInfo& info = catalog.collections.at("a");
   const cluster::CollectionSettings from{info.config, info.attributes};
   cluster::CollectionSettings to = from;
   to.config.vectors[0].index.set_ef_search(99);
   to.attributes.metadata = R"({"x":1})";
   const uint64_t version = catalog.map_version;
-  EXPECT_EQ(ApplyOk({1, ChangeSettings{from, to}}, &catalog).map_version, version + 1);
+  EXPECT_EQ(ApplyOk(commands::ChangeSettings({from, to}), &catalog).map_version, version + 1);
   EXPECT_EQ(info.config, to.config);
   EXPECT_EQ(info.attributes, to.attributes);
-  EXPECT_EQ(FailureReason({1, ChangeSettings{from, to}}, &catalog), Reason::kStaleEpoch);
+  EXPECT_EQ(FailureReason(commands::ChangeSettings({from, to}), &catalog), Reason::kStaleEpoch);
 
   const auto is_rejected = [&](auto change) {
     cluster::CollectionSettings other = to;
     change(&other);
-    return FailureReason({1, ChangeSettings{to, other}}, &catalog) == Reason::kInvalidArgument;
+    return FailureReason(commands::ChangeSettings({to, other}), &catalog) ==
+           Reason::kInvalidArgument;
   };
   EXPECT_TRUE(is_rejected([](auto* other) { other->config.vectors[0].dimension = 3; }));
   EXPECT_TRUE(is_rejected([](auto* other) { other->config.vectors[0].kind = VectorKind::kMulti; }));
@@ -303,27 +314,28 @@ TEST(CatalogTest, ChangeSettingsRejectsConcurrentChangesAndChangesToImmutableSet
   EXPECT_TRUE(is_rejected([](auto* other) { other->attributes.metadata = "[]"; }));
   cluster::CollectionSettings missing = to;
   missing.config.name = "b";
-  EXPECT_EQ(FailureReason({1, ChangeSettings{missing, missing}}, &catalog),
+  EXPECT_EQ(FailureReason(commands::ChangeSettings({missing, missing}), &catalog),
             Reason::kCollectionNotFound);
 
   cluster::CollectionSettings added = to;
   added.config.vectors[0].index.set_m(5);
   added.config.vectors.push_back({.name = "new", .dimension = 3});
-  const uint64_t added_version = ApplyOk({1, ChangeSettings{to, added}}, &catalog).map_version;
+  const uint64_t added_version =
+      ApplyOk(commands::ChangeSettings({to, added}), &catalog).map_version;
   added.config.vectors.back().added_version = added_version;
   EXPECT_EQ(catalog.collections.at("a").config, added.config);
 }
 
 TEST(CatalogTest, AliasChangesAreAtomic) {
   Catalog catalog = ClusterOf(1);
-  ApplyOk({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog);
-  ApplyOk({1, CreateCollection{Config("b"), {{NodeId(1)}}}}, &catalog);
+  ApplyOk(commands::CreateCollection({Config("a")}, {{NodeId(1)}}), &catalog);
+  ApplyOk(commands::CreateCollection({Config("b")}, {{NodeId(1)}}), &catalog);
   using Aliases = std::vector<std::string>;
   const Aliases& aliases_a = catalog.collections.at("a").aliases;
   const Aliases& aliases_b = catalog.collections.at("b").aliases;
   uint64_t version = catalog.map_version;
   const auto change = [&](std::vector<cluster::AliasChange> changes) {
-    return Command{1, ChangeAliases{std::move(changes)}};
+    return commands::ChangeAliases({std::move(changes)});
   };
   EXPECT_EQ(ApplyOk(change({{"live", "a"}, {"all", "a"}}), &catalog).map_version, version + 1);
   EXPECT_EQ(aliases_a, (Aliases{"all", "live"}));
@@ -342,17 +354,17 @@ TEST(CatalogTest, AliasChangesAreAtomic) {
             Reason::kInvalidArgument);
   EXPECT_EQ(catalog.map_version, version);
   EXPECT_EQ(aliases_b, Aliases{"live"});
-  EXPECT_EQ(FailureReason({1, CreateCollection{Config("live"), {{NodeId(1)}}}}, &catalog),
+  EXPECT_EQ(FailureReason(commands::CreateCollection({Config("live")}, {{NodeId(1)}}), &catalog),
             Reason::kInvalidArgument);
-  ApplyOk({1, DropCollection{"b"}}, &catalog);
-  ApplyOk({1, CreateCollection{Config("live"), {{NodeId(1)}}}}, &catalog);
+  ApplyOk(commands::DropCollection("b"), &catalog);
+  ApplyOk(commands::CreateCollection({Config("live")}, {{NodeId(1)}}), &catalog);
 }
 
 TEST(CatalogTest, ClusterMapReflectsCatalog) {
   Catalog catalog = ClusterOf(2);
-  ApplyOk({1, CreateCollection{Config("a"), {{NodeId(1)}, {NodeId(2)}}}}, &catalog);
-  ApplyOk({1, CreateCollection{Config("b"), {{NodeId(1)}}}}, &catalog);
-  ApplyOk({1, DropCollection{"b"}}, &catalog);
+  ApplyOk(commands::CreateCollection({Config("a")}, {{NodeId(1)}, {NodeId(2)}}), &catalog);
+  ApplyOk(commands::CreateCollection({Config("b")}, {{NodeId(1)}}), &catalog);
+  ApplyOk(commands::DropCollection("b"), &catalog);
   const cluster::ClusterMapPtr map = MakeClusterMap(catalog);
   EXPECT_EQ(map->version, catalog.map_version);
   EXPECT_EQ(map->cluster_id, "c1");
@@ -368,22 +380,33 @@ TEST(CatalogTest, ClusterMapReflectsCatalog) {
 class ReplicaChangeTest : public ::testing::Test {
  protected:
   void SetUp() override {
-    ApplyOk({1, CreateCollection{Config("a", 1, 3), {{NodeId(1), NodeId(2), NodeId(3)}}}},
+    ApplyOk(commands::CreateCollection({Config("a", 1, 3)}, {{NodeId(1), NodeId(2), NodeId(3)}}),
             &catalog_);
   }
 
   const cluster::ShardInfo& shard() const { return catalog_.collections.at("a").shards[0]; }
   const std::vector<ShardReplica>& replicas() const { return shard().replicas; }
   // Returns the number of changes applied.
-  uint64_t Change(uint64_t conf_version, std::vector<NodeId> add, std::vector<ReplicaId> remove) {
-    UpdateReplicas update;
-    update.changes = {{GroupOf(shard().id), conf_version, std::move(add), std::move(remove)}};
-    return ApplyOk({1, update}, &catalog_).id;
+  uint64_t Change(const pb::ReplicaChange& change) {
+    pb::UpdateReplicas update;
+    *update.add_changes() = change;
+    return ApplyOk(commands::UpdateReplicas(update), &catalog_).id;
   }
-  void CompleteChange(uint64_t conf_version) {
-    UpdateReplicas update;
-    update.completed = {{GroupOf(shard().id), conf_version}};
-    ApplyOk({1, update}, &catalog_);
+  uint64_t Change(uint64_t conf_version, const std::vector<NodeId>& add,
+                  const std::vector<ReplicaId>& remove) {
+    return Change(commands::ReplicaChange(GroupOf(shard().id), conf_version, add, remove));
+  }
+  void CompleteChange(uint64_t conf_version, std::optional<GroupId> group = {}) {
+    pb::UpdateReplicas update;
+    pb::CompletedChange* completed = update.add_completed();
+    completed->set_group(group.value_or(GroupOf(shard().id)).value());
+    completed->set_conf_version(conf_version);
+    ApplyOk(commands::UpdateReplicas(update), &catalog_);
+  }
+  void ReportDestroyed(const cluster::Tombstone& tombstone) {
+    pb::UpdateReplicas update;
+    cluster::catalog_proto::ToProto(tombstone, update.add_destroyed());
+    ApplyOk(commands::UpdateReplicas(update), &catalog_);
   }
 
   Catalog catalog_ = ClusterOf(5);
@@ -411,9 +434,7 @@ TEST_F(ReplicaChangeTest, MovePassesThroughJoiningLeavingAndTombstone) {
   // The tombstone tells the old node to delete its replica. Until the node reports the deletion, it
   // cannot get another replica of this shard.
   EXPECT_EQ(Change(2, {old.node}, {}), 0u);
-  UpdateReplicas done;
-  done.destroyed = {tombstone_entry};
-  ApplyOk({1, done}, &catalog_);
+  ReportDestroyed(tombstone_entry);
   EXPECT_TRUE(catalog_.tombstones.empty());
   EXPECT_EQ(Change(2, {old.node}, {}), 1u);
 }
@@ -421,16 +442,17 @@ TEST_F(ReplicaChangeTest, MovePassesThroughJoiningLeavingAndTombstone) {
 TEST_F(ReplicaChangeTest, MoveCanBeRolledBack) {
   const std::vector<ShardReplica> before = replicas();
   EXPECT_EQ(Change(1, {NodeId(4)}, {before[2].replica}), 1u);
-  UpdateReplicas rollback;
-  rollback.changes = {{GroupOf(shard().id), 2, {}, {replicas()[3].replica}, {before[2].replica}}};
-  EXPECT_EQ(ApplyOk({1, rollback}, &catalog_).id, 1u);
+  pb::ReplicaChange rollback =
+      commands::ReplicaChange(GroupOf(shard().id), 2, {}, {replicas()[3].replica});
+  rollback.add_keep_replicas(before[2].replica.value());
+  EXPECT_EQ(Change(rollback), 1u);
   EXPECT_EQ(replicas()[2], before[2]);
   CompleteChange(3);
   EXPECT_EQ(replicas(), before);
   // A second rollback is ignored, because the replica is no longer in the state kLeaving.
-  rollback.changes[0].conf_version = 3;
-  rollback.changes[0].remove.clear();
-  EXPECT_EQ(ApplyOk({1, rollback}, &catalog_).id, 0u);
+  rollback.set_conf_version(3);
+  rollback.clear_remove_replicas();
+  EXPECT_EQ(Change(rollback), 0u);
 }
 
 TEST_F(ReplicaChangeTest, InvalidChangesAreIgnored) {
@@ -446,11 +468,10 @@ TEST_F(ReplicaChangeTest, InvalidChangesAreIgnored) {
   EXPECT_EQ(Change(1, {}, {first, first}), 0u);
   EXPECT_EQ(Change(1, {}, {first, replicas()[1].replica, replicas()[2].replica}), 0u)
       << "no member would remain";
-  UpdateReplicas unknown;
-  unknown.changes = {{GroupId(4711), 1, {NodeId(4)}, {}}};
-  unknown.completed = {{GroupId(4711), 1}};
-  unknown.destroyed = {{GroupId(4711), ReplicaId(1), NodeId(1)}};
-  EXPECT_EQ(ApplyOk({1, unknown}, &catalog_).id, 0u);
+  const GroupId unknown(4711);
+  EXPECT_EQ(Change(commands::ReplicaChange(unknown, 1, {NodeId(4)})), 0u);
+  CompleteChange(1, unknown);
+  ReportDestroyed({unknown, ReplicaId(1), NodeId(1)});
   EXPECT_EQ(catalog_, before);
   catalog_.nodes.at(NodeId(4)).state = NodeState::kDraining;
   catalog_.nodes.at(NodeId(5)).roles.worker = false;
@@ -460,8 +481,8 @@ TEST_F(ReplicaChangeTest, InvalidChangesAreIgnored) {
 
 TEST_F(ReplicaChangeTest, UnsafeRecoveryKeepsOneReplicaAndGivesItANewId) {
   const std::vector<cluster::ShardReplica> old = replicas();
-  const RecoverShard recovery{shard().id, 1, old[1].replica};
-  const uint64_t replacement = ApplyOk({1, recovery}, &catalog_).id;
+  const Command recovery = commands::RecoverShard(shard(), old[1].replica);
+  const uint64_t replacement = ApplyOk(recovery, &catalog_).id;
   const cluster::ShardReplica sole{ReplicaId(replacement), old[1].node, ReplicaState::kMember,
                                    old[1].replica};
   EXPECT_EQ(replicas(), std::vector{sole});
@@ -473,54 +494,53 @@ TEST_F(ReplicaChangeTest, UnsafeRecoveryKeepsOneReplicaAndGivesItANewId) {
   EXPECT_EQ(catalog_.tombstones, others) << "the other replicas are removed if their nodes return";
   for (const cluster::Tombstone& removed : catalog_.tombstones)
     EXPECT_EQ(removed.kept_for, shard().collection);
-  EXPECT_EQ(FailureReason({1, recovery}, &catalog_), Reason::kStaleEpoch) << "duplicate command";
-  EXPECT_EQ(FailureReason({1, RecoverShard{shard().id, 2, old[1].replica}}, &catalog_),
+  EXPECT_EQ(FailureReason(recovery, &catalog_), Reason::kStaleEpoch) << "duplicate command";
+  EXPECT_EQ(FailureReason(commands::RecoverShard(shard(), old[1].replica), &catalog_),
             Reason::kInvalidArgument);
   // Dropping the collection creates tombstones for both ids of the surviving replica, because its
   // node may not have switched to the new id yet.
-  ApplyOk({1, DropCollection{"a"}}, &catalog_);
+  ApplyOk(commands::DropCollection("a"), &catalog_);
   EXPECT_TRUE(catalog_.tombstones.contains({group, old[1].replica, old[1].node}));
   EXPECT_TRUE(catalog_.tombstones.contains({group, sole.replica, old[1].node}));
 }
 
 TEST_F(ReplicaChangeTest, DroppedShardsLeaveTombstonesButNotOnRemovedNodes) {
-  ApplyOk({1, SetNodeState{NodeId(3), NodeState::kRemoved}}, &catalog_);
-  ApplyOk({1, DropCollection{"a"}}, &catalog_);
+  ApplyOk(commands::SetNodeState(NodeId(3), NodeState::kRemoved), &catalog_);
+  ApplyOk(commands::DropCollection("a"), &catalog_);
   ASSERT_EQ(catalog_.tombstones.size(), 2u);
   EXPECT_EQ(catalog_.tombstones.begin()->node, NodeId(1));
-  ApplyOk({1, SetNodeState{NodeId(1), NodeState::kRemoved}}, &catalog_);
+  ApplyOk(commands::SetNodeState(NodeId(1), NodeState::kRemoved), &catalog_);
   EXPECT_EQ(catalog_.tombstones.size(), 1u);
 }
 
 TEST_F(ReplicaChangeTest, PlacementGroupMembershipChangesLikeAShard) {
-  ReplicaChange change{kPlacementGroup, 1, {NodeId(2), NodeId(3)}, {}};
-  ApplyOk({1, ChangePlacementGroup{change, 0}}, &catalog_);
+  pb::ReplicaChange change = commands::ReplicaChange(kPlacementGroup, 1, {NodeId(2), NodeId(3)});
+  ApplyOk(commands::ChangePlacementGroup(change, 0), &catalog_);
   ASSERT_EQ(catalog_.placement.replicas.size(), 3u);
   EXPECT_EQ(catalog_.placement.conf_version, 2u);
-  EXPECT_EQ(FailureReason({1, ChangePlacementGroup{change, 0}}, &catalog_), Reason::kStaleEpoch);
-  UpdateReplicas completed;
-  completed.completed = {{kPlacementGroup, 2}};
-  ApplyOk({1, completed}, &catalog_);
-  change = {kPlacementGroup, 2, {}, {catalog_.placement.replicas[0].replica}};
-  ApplyOk({1, ChangePlacementGroup{change, 2}}, &catalog_);
-  completed.completed = {{kPlacementGroup, 3}};
-  ApplyOk({1, completed}, &catalog_);
+  EXPECT_EQ(FailureReason(commands::ChangePlacementGroup(change, 0), &catalog_),
+            Reason::kStaleEpoch);
+  CompleteChange(2, kPlacementGroup);
+  change =
+      commands::ReplicaChange(kPlacementGroup, 2, {}, {catalog_.placement.replicas[0].replica});
+  ApplyOk(commands::ChangePlacementGroup(change, 2), &catalog_);
+  CompleteChange(3, kPlacementGroup);
   EXPECT_EQ(catalog_.placement.replicas.size(), 2u);
   EXPECT_EQ(catalog_.placement_size, 2u);
   EXPECT_EQ(catalog_.tombstones.begin()->group, kPlacementGroup);
   // A new member gets a higher replica id than all earlier members.
-  change = {kPlacementGroup, 3, {NodeId(4)}, {}};
-  ApplyOk({1, ChangePlacementGroup{change, 0}}, &catalog_);
+  change = commands::ReplicaChange(kPlacementGroup, 3, {NodeId(4)});
+  ApplyOk(commands::ChangePlacementGroup(change, 0), &catalog_);
   EXPECT_GT(catalog_.placement.replicas[2].replica, catalog_.placement.replicas[1].replica);
-  change.group = GroupOf(shard().id);
-  EXPECT_EQ(FailureReason({1, ChangePlacementGroup{change, 0}}, &catalog_),
+  change.set_group(shard().id.value());
+  EXPECT_EQ(FailureReason(commands::ChangePlacementGroup(change, 0), &catalog_),
             Reason::kInvalidArgument);
 }
 
 Command RegistrationWithVersions(uint64_t store, VersionRange versions) {
-  RegisterNode command = Registration(store);
-  command.info.versions = versions;
-  return {3, command};
+  cluster::RegisterRequest request = Registration(store);
+  request.versions = versions;
+  return commands::RegisterNode(request);
 }
 
 TEST(CatalogTest, ClusterVersionRisesWhenAllNodesSupportItAndNeverFalls) {
@@ -541,9 +561,9 @@ TEST(CatalogTest, ClusterVersionRisesWhenAllNodesSupportItAndNeverFalls) {
               Reason::kInvalidArgument);
   }
 
-  ApplyOk({4, SetNodeState{NodeId(2), NodeState::kDraining}}, &catalog);
+  ApplyOk(commands::SetNodeState(NodeId(2), NodeState::kDraining), &catalog);
   EXPECT_EQ(catalog.cluster_version, 2u);
-  ApplyOk({5, SetNodeState{NodeId(2), NodeState::kRemoved}}, &catalog);
+  ApplyOk(commands::SetNodeState(NodeId(2), NodeState::kRemoved), &catalog);
   EXPECT_EQ(catalog.cluster_version, 3u);
 }
 

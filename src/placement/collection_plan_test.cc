@@ -98,10 +98,10 @@ TEST_F(CollectionPlanTest, FailsPermanentlyWhenAllWorkersAreDraining) {
 TEST_F(CollectionPlanTest, NewReplicasGoToLeastLoadedWorkers) {
   catalog_ = ClusterOf(4);
   const NodeId first(1);
-  ApplyOk(
-      {1, CreateCollection{Config("old"), {{first}, {first}, {first}, {NodeId(2)}, {NodeId(2)}}}},
-      &catalog_);
-  ApplyOk({1, SetNodeState{NodeId(4), cluster::NodeState::kDraining}}, &catalog_);
+  ApplyOk(commands::CreateCollection({Config("old")},
+                                     {{first}, {first}, {first}, {NodeId(2)}, {NodeId(2)}}),
+          &catalog_);
+  ApplyOk(commands::SetNodeState(NodeId(4), cluster::NodeState::kDraining), &catalog_);
   const auto plan = Plan(Config("a", 4, 1));
   ASSERT_TRUE(plan.ok());
   std::map<NodeId, size_t> load;

@@ -14,6 +14,7 @@
 #include "consensus/membership_plan.h"
 #include "placement/admin_commands.h"
 #include "placement/cluster_status.h"
+#include "placement/commands.h"
 #include "placement/labels.h"
 
 namespace vectron::placement {
@@ -104,35 +105,34 @@ std::map<NodeId, std::vector<ShardId>> FindSearchedShards(const ClusterView& vie
   return searched;
 }
 
-void LogMembershipChanges(const ClusterView& view, const UpdateReplicas& update) {
-  for (const ReplicaChange& change : update.changes) {
-    if (change.add.empty() && change.remove.empty()) continue;
-    const ClusterView::Group& group = *view.Find(change.group);
-    std::vector<uint64_t> added, removed;
-    for (const NodeId node : change.add) added.push_back(node.value());
-    for (const ClusterView::Replica& replica : group.replicas) {
-      if (std::count(change.remove.begin(), change.remove.end(), replica.info.replica) > 0)
-        removed.push_back(replica.info.node.value());
+void LogMembershipChanges(const ClusterView& view, const pb::UpdateReplicas& update) {
+  for (const pb::ReplicaChange& change : update.changes()) {
+    const auto& removed = change.remove_replicas();
+    if (change.add_nodes().empty() && removed.empty()) continue;
+    std::vector<uint64_t> removed_from;
+    for (const ClusterView::Replica& replica : view.Find(GroupId(change.group()))->replicas) {
+      if (std::count(removed.begin(), removed.end(), replica.info.replica.value()) > 0)
+        removed_from.push_back(replica.info.node.value());
     }
     VECTRON_LOG_INFO("placement: group {}: adding replicas on nodes {}, removing those on nodes {}",
-                     change.group.value(), added, removed);
+                     change.group(), change.add_nodes(), removed_from);
   }
 }
 
-void LogReshardings(const UpdateReplicas& update) {
-  for (const BeginResharding& begun : update.begun) {
+void LogReshardings(const pb::UpdateReplicas& update) {
+  for (const pb::BeginResharding& begin : update.begun()) {
     VECTRON_LOG_INFO("placement: collection '{}': replacing {} shards, from shard {} on, with {}",
-                     begun.collection, begun.sources.size(), begun.sources.front().value(),
-                     begun.ranges.size());
+                     begin.collection(), begin.sources_size(), begin.sources(0),
+                     begin.ranges_size());
   }
-  for (const AdvanceResharding& advanced : update.advanced) {
-    using Step = AdvanceResharding::Step;
+  for (const pb::AdvanceResharding& advance : update.advanced()) {
+    const auto step = static_cast<ReshardingStep>(advance.step());
     VECTRON_LOG_INFO("placement: collection '{}': {} the new shards, from shard {} on",
-                     advanced.collection,
-                     advanced.step == Step::kSwitch    ? "switching to"
-                     : advanced.step == Step::kPublish ? "publishing"
-                                                       : "giving up",
-                     advanced.first_target.value());
+                     advance.collection(),
+                     step == ReshardingStep::kSwitch    ? "switching to"
+                     : step == ReshardingStep::kPublish ? "publishing"
+                                                        : "giving up",
+                     advance.first_target());
   }
 }
 
@@ -212,17 +212,16 @@ bool Driver::Shutdown() {
 
 void Driver::InitializeCluster() {
   if (options_.initial_members.empty() || std::exchange(in_flight_.initialization, true)) return;
-  const size_t member_count = InitialPlacementSize(options_.initial_members);
-  InitCluster init_command{cluster_id_, options_.initial_members,
-                           static_cast<uint32_t>(member_count)};
-  client_->Propose(WithTimestamp(std::move(init_command)), Now() + kInitTimeout,
-                   [this](const StatusOr<CommandResult>& result) {
-                     in_flight_.initialization = false;  // allows a retry on failure
-                     if (!result.ok()) {
-                       VECTRON_LOG_WARN("placement: failed to initialize the cluster: {}",
-                                        result.status().ToString());
-                     }
-                   });
+  const auto member_count = static_cast<uint32_t>(InitialPlacementSize(options_.initial_members));
+  client_->Propose(
+      WithTimestamp(commands::InitCluster(cluster_id_, options_.initial_members, member_count)),
+      Now() + kInitTimeout, [this](const StatusOr<CommandResult>& result) {
+        in_flight_.initialization = false;  // allows a retry on failure
+        if (!result.ok()) {
+          VECTRON_LOG_WARN("placement: failed to initialize the cluster: {}",
+                           result.status().ToString());
+        }
+      });
 }
 
 void Driver::AwaitReady() {
@@ -394,11 +393,12 @@ void Driver::RunScheduler() {
   if (plan.placement_leader.has_value()) {
     environment_.host->TransferLeadership(kPlacementGroup, *plan.placement_leader);
   }
-  if (plan.update.empty()) return;
+  if (plan.update.ByteSizeLong() == 0) return;
   LogMembershipChanges(view, plan.update);
   LogReshardings(plan.update);
   in_flight_.replica_update = true;
-  client_->Propose(WithTimestamp(std::move(plan.update)), Now() + kUpdateTimeout,
+  client_->Propose(WithTimestamp(commands::UpdateReplicas(std::move(plan.update))),
+                   Now() + kUpdateTimeout,
                    [this, version = catalog->map_version](const auto& result) {
                      OnReplicasUpdated(version, result);
                    });
@@ -435,10 +435,9 @@ void Driver::CompletePendingBy(Deadline deadline) {
 // This may also abort a fenced change that is between two of its steps. That is harmless, because
 // the change then restarts.
 void Driver::AbortAbandonedChanges() {
-  AbortChanges abort;
-  abort.fences = pending_.AbandonedFences(*machine_->Current());
-  if (abort.fences.empty() || std::exchange(in_flight_.abort, true)) return;
-  client_->Propose(WithTimestamp(std::move(abort)), Now() + kUpdateTimeout,
+  const FenceVersions fences = pending_.AbandonedFences(*machine_->Current());
+  if (fences.empty() || std::exchange(in_flight_.abort, true)) return;
+  client_->Propose(WithTimestamp(commands::AbortChanges(fences)), Now() + kUpdateTimeout,
                    [this](const auto&) { in_flight_.abort = false; });
 }
 
@@ -530,10 +529,10 @@ StatusOr<std::optional<Command>> Driver::PlanCreation(const cluster::CollectionS
   const std::vector<HashRange>& ranges = settings.initial_ranges;
   CollectionConfig initial = config;
   if (!ranges.empty()) initial.shard_count = static_cast<uint32_t>(ranges.size());
-  VECTRON_ASSIGN_OR_RETURN(auto placements,
+  VECTRON_ASSIGN_OR_RETURN(const auto placements,
                            PlanCollectionPlacement(initial, view, scheduler_options_));
-  return WithTimestamp(vectron::placement::CreateCollection{
-      std::move(config), std::move(placements), settings.attributes, ranges});
+  return WithTimestamp(
+      commands::CreateCollection({config, settings.attributes, ranges}, placements));
 }
 
 void Driver::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
@@ -547,7 +546,7 @@ Task<bool> Driver::RunDrop(std::string name, Deadline deadline) {
   VECTRON_CO_RETURN_IF_ERROR(RejectIfBusy());
   if (!catalog->collections.contains(name)) co_return false;
   VECTRON_CO_RETURN_IF_ERROR(CheckLeader());  // shards confirm fences only to the leader
-  Command drop = WithTimestamp(vectron::placement::DropCollection{name});
+  Command drop = WithTimestamp(commands::DropCollection(name));
   VECTRON_CO_ASSIGN_OR_RETURN(
       const CommandResult result,
       co_await CommitFenced(std::move(drop), std::move(catalog), FenceMode::kAbort, deadline));
@@ -620,10 +619,8 @@ Task<uint64_t> Driver::RunAdminCommand(cluster::ClusterChange change, Deadline d
 
     // If one of these commands has no effect (result id 0), the catalog changed after it was
     // planned.
-    const auto* const update = std::get_if<UpdateReplicas>(&*plan->command);
     const bool retry_if_noop =
-        (update != nullptr && !update->changes.empty()) ||
-        std::holds_alternative<vectron::placement::DropCollection>(*plan->command);
+        !plan->command->update_replicas().changes().empty() || plan->command->has_drop_collection();
     Command command = WithTimestamp(*std::move(plan->command));
     const StatusOr<CommandResult> result =
         co_await CommitFenced(std::move(command), std::move(catalog), mode, deadline);
@@ -669,12 +666,10 @@ Task<cluster::RegisterResponse> Driver::RunRegistration(cluster::RegisterRequest
     if (!verified.ok() && FindAddressHolder(request, *catalog) == nullptr) co_return verified;
   }
   VECTRON_CO_RETURN_IF_ERROR(CheckLeader());
-  RegisterNode body{request.Node(), request.cluster_id};
-  body.generation = request.generation;
+  Command command = WithTimestamp(commands::RegisterNode(request));
   if (const cluster::NodeInfo* holder = FindAddressHolder(request, *catalog)) {
-    VECTRON_CO_RETURN_IF_ERROR(TakeOverAddress(*holder, *catalog, &body));
+    VECTRON_CO_RETURN_IF_ERROR(TakeOverAddress(*holder, *catalog, command.mutable_register_node()));
   }
-  Command command = WithTimestamp(std::move(body));
   VECTRON_CO_ASSIGN_OR_RETURN(const CommandResult result,
                               co_await client_->Propose(std::move(command), deadline));
   const NodeId node(result.id);
@@ -699,7 +694,7 @@ Task<> Driver::VerifyAddress(const cluster::RegisterRequest& request, Deadline d
 }
 
 Status Driver::TakeOverAddress(const cluster::NodeInfo& holder, const Catalog& catalog,
-                               RegisterNode* command) const {
+                               pb::RegisterNode* command) const {
   if (holder.node == options_.node || liveness_.IsAlive(holder.node, Now())) {
     const auto timeout = std::chrono::ceil<std::chrono::seconds>(options_.worker_alive_timeout);
     return MakeError(Reason::kUnavailable,
@@ -707,11 +702,11 @@ Status Driver::TakeOverAddress(const cluster::NodeInfo& holder, const Catalog& c
                                  "or stop that node and retry after {} s",
                                  holder.addresses.internal, holder.node.value(), timeout.count()));
   }
-  command->displaced_node = holder.node;
+  command->set_displaced_node(holder.node.value());
   // The registering node may be `holder` itself, restarted with the wrong data directory by
   // mistake. So do not remove `holder` from the cluster if its data is still needed.
-  const bool is_new = command->info.node == NodeId();
-  command->remove_displaced = is_new && CheckSafeToRemove(MakeView(catalog), holder.node).ok();
+  const bool is_new = command->node() == 0;
+  command->set_remove_displaced(is_new && CheckSafeToRemove(MakeView(catalog), holder.node).ok());
   return OkStatus();
 }
 

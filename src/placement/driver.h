@@ -72,8 +72,9 @@ class Driver final : public Placement {
   };
 
   TimePoint Now() const { return environment_.runtime->Now(); }
-  Command WithTimestamp(decltype(Command::body) body) const {
-    return {environment_.runtime->WallTimeMs(), std::move(body)};
+  Command WithTimestamp(Command command) const {
+    command.set_time_ms(environment_.runtime->WallTimeMs());
+    return command;
   }
 
   // A linearizable read whose callback runs on the executor. Thread-safe.
@@ -149,7 +150,7 @@ class Driver final : public Placement {
   // Updates `command` so that the registering node takes over the address of `holder`. Fails if
   // `holder` is alive.
   Status TakeOverAddress(const cluster::NodeInfo& holder, const Catalog& catalog,
-                         RegisterNode* command) const;
+                         pb::RegisterNode* command) const;
   StatusOr<cluster::HeartbeatResponse> RecordHeartbeat(const cluster::HeartbeatRequest& request);
 
   const PlacementOptions options_;

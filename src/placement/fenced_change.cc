@@ -3,6 +3,7 @@
 #include <string>
 #include <utility>
 
+#include "placement/commands.h"
 #include "placement/fencing.h"
 
 namespace vectron::placement {
@@ -10,9 +11,8 @@ namespace {
 
 // Returns the collection whose settings or payload indexes `command` sets, or an empty string.
 std::string ReconfiguredCollection(const Command& command) {
-  if (const auto* index = std::get_if<SetPayloadIndex>(&command.body)) return index->collection;
-  const auto* settings = std::get_if<ChangeSettings>(&command.body);
-  return settings != nullptr ? settings->from.config.name : std::string();
+  if (command.has_set_payload_index()) return command.set_payload_index().collection();
+  return command.has_change_settings() ? command.change_settings().from().name() : std::string();
 }
 
 struct FencePlan {
@@ -52,7 +52,8 @@ Task<CommandResult> CommitFencedChange(FencedChangeEnvironment environment, Comm
     catalog = nullptr;
 
     if (plan.must_raise) {
-      Command raise{command.time_ms, RaiseFences{plan.scopes}};
+      Command raise = commands::RaiseFences(plan.scopes);
+      raise.set_time_ms(command.time_ms());
       const StatusOr<CommandResult> raised = co_await client.Propose(std::move(raise), deadline);
       // `command` was never proposed, so the caller gets a definite failure.
       if (IsOutcomeUnknown(raised.status()))
@@ -61,14 +62,15 @@ Task<CommandResult> CommitFencedChange(FencedChangeEnvironment environment, Comm
       VECTRON_CO_RETURN_IF_ERROR(raised.status());
     }
 
-    Command fenced{command.time_ms, command.body, FenceVersions()};
+    FenceVersions enforced;
     if (!plan.scopes.empty()) {
       StatusOr<FenceVersions> fences = co_await AwaitCall<FenceVersions>(
           [&](auto done) { environment.await_fences(plan.scopes, std::move(done)); });
       if (IsStaleEpoch(fences.status())) continue;
-      VECTRON_CO_ASSIGN_OR_RETURN(fenced.enforced_fences, std::move(fences));
+      VECTRON_CO_ASSIGN_OR_RETURN(enforced, std::move(fences));
     }
 
+    Command fenced = commands::WithEnforcedFences(command, enforced);
     const StatusOr<CommandResult> result = co_await client.Propose(std::move(fenced), deadline);
     if (IsStaleEpoch(result.status())) continue;
     if (!result.ok() || plan.reconfigured_collection.empty()) co_return result;

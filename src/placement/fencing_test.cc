@@ -13,32 +13,32 @@ namespace {
 
 class FencingTest : public ::testing::Test {
  protected:
-  using Body = decltype(Command::body);
-
   FencingTest() {
     for (const char* name : {"blue", "green"}) {
-      testing::ApplyOk({1, CreateCollection{testing::Config(name), {{NodeId(1)}}}}, &catalog_);
+      testing::ApplyOk(commands::CreateCollection({testing::Config(name)}, {{NodeId(1)}}),
+                       &catalog_);
     }
-    testing::ApplyOk({1, PointAliasAt("blue")}, &catalog_);
+    testing::ApplyOk(PointAliasAt("blue"), &catalog_);
   }
 
-  static ChangeAliases PointAliasAt(const std::string& name) { return {{{"live", name}}}; }
+  static Command PointAliasAt(const std::string& name) {
+    return commands::ChangeAliases({{{"live", name}}});
+  }
 
-  FenceScopes FencesRequiredBy(Body body) const {
+  FenceScopes FencesRequiredBy(const Command& command) const {
     Catalog changed = catalog_;
-    testing::ApplyOk({1, std::move(body)}, &changed);
+    testing::ApplyOk(command, &changed);
     return RequiredFences(catalog_, changed);
   }
   // Applies the command. The catalog and the command are first encoded and decoded, to check that
   // serialization preserves the fences.
-  Status Commit(Body body, std::optional<FenceVersions> fences = {}) {
+  Status Commit(Command command, const std::optional<FenceVersions>& fences = {}) {
+    if (fences.has_value()) command = commands::WithEnforcedFences(std::move(command), *fences);
     catalog_ = DecodeCheckpoint(EncodeCheckpoint({LogIndex(1), catalog_, {}}))->catalog;
-    return ApplyCommand(*DecodeCommand(EncodeCommand({1, std::move(body), std::move(fences)})),
-                        &catalog_)
-        .status();
+    return ApplyCommand(*DecodeCommand(EncodeCommand(command)), &catalog_).status();
   }
   FenceVersions Raise(const FenceScopes& scopes) {
-    EXPECT_EQ(Commit(RaiseFences{scopes}), OkStatus());
+    EXPECT_EQ(Commit(commands::RaiseFences(scopes)), OkStatus());
     return *CheckFencesRaised(scopes, catalog_);
   }
 
@@ -50,29 +50,31 @@ class FencingTest : public ::testing::Test {
 
 TEST_F(FencingTest, OnlyChangesThatInvalidateCachesNeedFences) {
   const CollectionConfig& config = catalog_.collections.at("blue").config;
-  EXPECT_EQ(FencesRequiredBy(DropCollection{"blue"}), drop_scope_);
-  EXPECT_EQ(FencesRequiredBy(SetPayloadIndex{"blue", "f", PayloadIndex{}}), settings_scope_);
-  EXPECT_EQ(FencesRequiredBy(ChangeSettings{{config}, {config, {R"({"k":1})"}}}), settings_scope_);
+  EXPECT_EQ(FencesRequiredBy(commands::DropCollection("blue")), drop_scope_);
+  EXPECT_EQ(FencesRequiredBy(commands::SetPayloadIndex({"blue", "f", PayloadIndex{}})),
+            settings_scope_);
+  EXPECT_EQ(FencesRequiredBy(commands::ChangeSettings({{config}, {config, {R"({"k":1})"}}})),
+            settings_scope_);
   EXPECT_EQ(FencesRequiredBy(PointAliasAt("green")), alias_scope_);
-  EXPECT_TRUE(FencesRequiredBy(ChangeAliases{{{"new", "blue"}}}).empty());
-  EXPECT_TRUE(FencesRequiredBy(SetReplicationFactor{"blue", 3}).empty());
+  EXPECT_TRUE(FencesRequiredBy(commands::ChangeAliases({{{"new", "blue"}}})).empty());
+  EXPECT_TRUE(FencesRequiredBy(commands::SetReplicationFactor("blue", 3)).empty());
 }
 
 TEST_F(FencingTest, FenceIsValidForOneChangeWithinItsScope) {
   EXPECT_EQ(ReasonOf(Commit(PointAliasAt("green"), FenceVersions())), Reason::kStaleEpoch);
   const FenceVersions fences = Raise(alias_scope_);
-  EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, fences)), Reason::kStaleEpoch);
+  EXPECT_EQ(ReasonOf(Commit(commands::DropCollection("blue"), fences)), Reason::kStaleEpoch);
   EXPECT_EQ(Commit(PointAliasAt("green"), fences), OkStatus());
   EXPECT_EQ(catalog_.collections.at("blue").pending_change_scope, FenceScope::kNone);
   EXPECT_EQ(ReasonOf(Commit(PointAliasAt("blue"), fences)), Reason::kStaleEpoch);
 }
 
 TEST_F(FencingTest, SettingsChangeRaisesTheFenceAgainWhenItCommits) {
-  const SetPayloadIndex index{"blue", "f", PayloadIndex{}};
+  const Command index = commands::SetPayloadIndex({"blue", "f", PayloadIndex{}});
   EXPECT_EQ(ReasonOf(Commit(index, Raise(alias_scope_))), Reason::kStaleEpoch);
   const FenceVersions fences = Raise(settings_scope_);
   EXPECT_EQ(catalog_.collections.at("blue").pending_change_scope, FenceScope::kAliasesAndSettings);
-  EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, fences)), Reason::kStaleEpoch);
+  EXPECT_EQ(ReasonOf(Commit(commands::DropCollection("blue"), fences)), Reason::kStaleEpoch);
   const CatalogLookup lookup_before_commit{catalog_.map_version};
   ASSERT_EQ(Commit(index, fences), OkStatus());
   const Fence& fence = catalog_.collections.at("blue").shards[0].fence;
@@ -101,34 +103,36 @@ TEST_F(FencingTest, WorkersEnforceTheFenceWhenMostDisksAreFull) {
 
 TEST_F(FencingTest, LateCommandsOfAnAbortedChangeHaveNoEffect) {
   const FenceVersions aborted = Raise(drop_scope_);
-  ASSERT_EQ(Commit(AbortChanges{aborted}), OkStatus());
-  EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, aborted)), Reason::kStaleEpoch);
+  ASSERT_EQ(Commit(commands::AbortChanges(aborted)), OkStatus());
+  EXPECT_EQ(ReasonOf(Commit(commands::DropCollection("blue"), aborted)), Reason::kStaleEpoch);
   const FenceVersions current = Raise(drop_scope_);
-  EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, aborted)), Reason::kStaleEpoch);
-  ASSERT_EQ(Commit(AbortChanges{aborted}), OkStatus());
-  EXPECT_EQ(Commit(DropCollection{"blue"}, current), OkStatus());
+  EXPECT_EQ(ReasonOf(Commit(commands::DropCollection("blue"), aborted)), Reason::kStaleEpoch);
+  ASSERT_EQ(Commit(commands::AbortChanges(aborted)), OkStatus());
+  EXPECT_EQ(Commit(commands::DropCollection("blue"), current), OkStatus());
 }
 
 TEST_F(FencingTest, PublishingARestoreFencesOnlyTheCollectionThatItReplaces) {
   const std::string staging = MakeStagingName(1);
-  testing::ApplyOk({1, CreateCollection{testing::Config(staging), {{NodeId(1)}}}}, &catalog_);
+  testing::ApplyOk(commands::CreateCollection({testing::Config(staging)}, {{NodeId(1)}}),
+                   &catalog_);
   const CollectionId id = catalog_.collections.at(staging).id;
-  EXPECT_TRUE(FencesRequiredBy(DropCollection{staging}).empty());
-  EXPECT_TRUE(FencesRequiredBy(PublishCollection{staging, id, "red"}).empty());
-  EXPECT_EQ(ReasonOf(Commit(PublishCollection{staging, id, "live"})), Reason::kInvalidArgument);
-  PublishCollection publish{staging, id, "blue", {}, {"new", "green", "blue", "new"}};
-  EXPECT_EQ(ReasonOf(Commit(publish)), Reason::kCollectionExists);
+  EXPECT_TRUE(FencesRequiredBy(commands::DropCollection(staging)).empty());
+  EXPECT_TRUE(FencesRequiredBy(commands::PublishCollection({staging, id, "red"})).empty());
+  EXPECT_EQ(ReasonOf(Commit(commands::PublishCollection({staging, id, "live"}))),
+            Reason::kInvalidArgument);
+  cluster::PublishCollection publish{staging, id, "blue", {}, {"new", "green", "blue", "new"}};
+  EXPECT_EQ(ReasonOf(Commit(commands::PublishCollection(publish))), Reason::kCollectionExists);
 
   publish.replace = true;
-  ASSERT_EQ(FencesRequiredBy(publish), drop_scope_);
-  ASSERT_EQ(Commit(publish, Raise(drop_scope_)), OkStatus());
+  ASSERT_EQ(FencesRequiredBy(commands::PublishCollection(publish)), drop_scope_);
+  ASSERT_EQ(Commit(commands::PublishCollection(publish), Raise(drop_scope_)), OkStatus());
   EXPECT_FALSE(catalog_.collections.contains(staging));
   EXPECT_EQ(catalog_.collections.at("blue").id, id);
   EXPECT_EQ(catalog_.collections.at("blue").aliases, (std::vector<std::string>{"live", "new"}));
   EXPECT_EQ(catalog_.tombstones.size(), 1u);
 
   const uint64_t version = catalog_.map_version;
-  EXPECT_EQ(Commit(publish, FenceVersions()), OkStatus());
+  EXPECT_EQ(Commit(commands::PublishCollection(publish), FenceVersions()), OkStatus());
   EXPECT_EQ(catalog_.map_version, version);
 }
 

@@ -29,9 +29,7 @@ Status OutcomeUnknown(std::string_view reason) {
 // Other commands are allowed, because they are small and are needed to start a node or to free
 // space.
 DiskSpaceUse SpaceUseOf(const Command& command) {
-  const auto* set_index = std::get_if<SetPayloadIndex>(&command.body);
-  const bool adds_data = std::holds_alternative<CreateCollection>(command.body) ||
-                         (set_index != nullptr && set_index->index.has_value());
+  const bool adds_data = command.has_create_collection() || command.set_payload_index().has_index();
   return adds_data ? DiskSpaceUse::kAddData : DiskSpaceUse::kEssential;
 }
 

@@ -15,8 +15,9 @@ using std::chrono::seconds;
 class LagMeterTest : public ::testing::Test {
  protected:
   LagMeterTest() : catalog_(testing::ClusterOf(2)), liveness_(seconds(5)) {
-    testing::ApplyOk({1, CreateCollection{testing::Config("a", 1, 2), {{NodeId(1), NodeId(2)}}}},
-                     &catalog_);
+    testing::ApplyOk(
+        commands::CreateCollection({testing::Config("a", 1, 2)}, {{NodeId(1), NodeId(2)}}),
+        &catalog_);
     shard_ = catalog_.collections.at("a").shards[0];
     liveness_.Reset(now_);
   }

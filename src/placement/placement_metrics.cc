@@ -96,7 +96,7 @@ void PlacementMetrics::UpdateShards(const ClusterView& view, const Plan& plan, D
   shards_diverged_.Set(static_cast<double>(divergence.undecided.size()));
   size_t leaderless = 0;
   size_t missing = 0;
-  size_t change_count = plan.update.changes.size();
+  size_t change_count = plan.update.changes_size();
   for (const ClusterView::Group& group : view.groups()) {
     change_count += group.is_changing() ? 1 : 0;
     if (group.is_placement()) continue;

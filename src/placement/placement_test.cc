@@ -608,8 +608,9 @@ consensus::CommittedEntry Entry(uint64_t index, const std::string& command, uint
 TEST_F(PlacementTest, StateMachineDeduplicatesRetryAcrossCheckpoint) {
   CatalogMachine::Options options;
   options.dir = dir_ + "/machine";
-  const std::string init = EncodeCommand({1, InitCluster{"c1", testing::InitialMembers(1)}});
-  const std::string join = EncodeCommand({1, testing::Registration(2)});
+  const std::string init =
+      EncodeCommand(commands::InitCluster("c1", testing::InitialMembers(1), 1));
+  const std::string join = EncodeCommand(commands::RegisterNode(testing::Registration(2)));
   {
     auto machine = *CatalogMachine::Open(options);
     const consensus::CommittedEntry entries[] = {Entry(1, init, 1), Entry(2, join, 2)};
@@ -631,7 +632,8 @@ TEST_F(PlacementTest, StateMachineDeduplicatesRetryAcrossCheckpoint) {
 
 TEST_F(PlacementTest, StateMachineStopsAtUndecodableCommand) {
   auto machine = *CatalogMachine::Open({.dir = dir_ + "/machine", .on_cluster_map_change = {}});
-  const std::string init = EncodeCommand({1, InitCluster{"c1", testing::InitialMembers(1)}});
+  const std::string init =
+      EncodeCommand(commands::InitCluster("c1", testing::InitialMembers(1), 1));
   const std::string unknown_field = "\xf8\x07\x01";
   for (const std::string& bad : {std::string("\xff"), unknown_field, init + unknown_field}) {
     const consensus::CommittedEntry entries[] = {Entry(1, init, 1), Entry(2, bad, 2)};
@@ -645,8 +647,9 @@ TEST_F(PlacementTest, SnapshotContainsAllState) {
   CatalogMachine::Options options;
   options.dir = dir_ + "/machine";
   auto machine = *CatalogMachine::Open(options);
-  const std::string init = EncodeCommand({1, InitCluster{"c1", testing::InitialMembers(1)}});
-  const std::string join = EncodeCommand({1, testing::Registration(2)});
+  const std::string init =
+      EncodeCommand(commands::InitCluster("c1", testing::InitialMembers(1), 1));
+  const std::string join = EncodeCommand(commands::RegisterNode(testing::Registration(2)));
   const consensus::CommittedEntry entries[] = {Entry(1, init, 1), Entry(2, join, 2)};
   ASSERT_TRUE(machine->Apply(entries).ok());
   const std::string snapshot = dir_ + "/snapshot";

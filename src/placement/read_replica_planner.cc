@@ -19,7 +19,7 @@ bool MayHostReadReplica(const ClusterView::Node& node, const ClusterView::Group&
 // Returns the nodes of the read replicas that stay.
 std::vector<size_t> PlanExistingReadReplicas(const ClusterView& view,
                                              const ClusterView::Group& group,
-                                             NodeSelector* selector, ReplicaChange* change) {
+                                             NodeSelector* selector, pb::ReplicaChange* change) {
   const ReadReplicaConfig& config = group.collection->config.read_replicas;
   std::vector<Replica> replicas = group.read_replicas;
   const auto cost = [&](const Replica& replica) {
@@ -36,13 +36,13 @@ std::vector<size_t> PlanExistingReadReplicas(const ClusterView& view,
         node.resources.memory_used_bytes > node.resources.memory_capacity_bytes / 20 * 19;
     if (replica.needs_replacement || is_crowding || !MayHostReadReplica(node, group) ||
         kept.size() == config.count) {
-      change->remove_read.push_back(replica.info.replica);
+      change->add_remove_read_replicas(replica.info.replica.value());
       selector->OnRemoved(group, replica.node);
       continue;
     }
     kept.push_back(replica.node);
     if (replica.info.state == cluster::ReplicaState::kJoining && group.IsReadyToServe(replica)) {
-      change->caught_up_read.push_back(replica.info.replica);
+      change->add_caught_up_read_replicas(replica.info.replica.value());
     }
   }
   return kept;
@@ -51,7 +51,7 @@ std::vector<size_t> PlanExistingReadReplicas(const ClusterView& view,
 }  // namespace
 
 std::string PlanReadReplicas(const ClusterView& view, const ClusterView::Group& group,
-                             NodeSelector* selector, ReplicaChange* change) {
+                             NodeSelector* selector, pb::ReplicaChange* change) {
   if (group.is_placement()) return "";
   std::vector<size_t> nodes = PlanExistingReadReplicas(view, group, selector, change);
   const CollectionConfig& config = group.collection->config;
@@ -75,7 +75,7 @@ std::string PlanReadReplicas(const ClusterView& view, const ClusterView::Group& 
     });
     if (!added.has_value()) break;
     nodes.push_back(*added);
-    change->add_read.push_back(view.nodes()[*added].info->node);
+    change->add_add_read_nodes(view.nodes()[*added].info->node.value());
   }
 
   if (desired_count == ReadReplicaConfig::kAll) {

@@ -12,6 +12,6 @@ namespace vectron::placement {
 // removes lost, misplaced and surplus ones, lets those that have caught up serve, and adds missing
 // ones. The group must be ready for a change. Returns why it cannot get enough, or "".
 std::string PlanReadReplicas(const ClusterView& view, const ClusterView::Group& group,
-                             NodeSelector* selector, ReplicaChange* change);
+                             NodeSelector* selector, pb::ReplicaChange* change);
 
 }  // namespace vectron::placement

@@ -12,6 +12,7 @@
 #include "base/sync_call.h"
 #include "base/timer_queue.h"
 #include "placement/catalog_machine.h"
+#include "placement/commands.h"
 #include "placement/group_client.h"
 
 namespace vectron::placement {
@@ -68,14 +69,14 @@ StatusOr<std::shared_ptr<CatalogMachine>> OpenExistingCatalog(const std::string&
 
 // Proposes `command`, with retries, because the surviving replica must first elect itself leader
 // and replay its log. Retrying is safe because the command is idempotent.
-Status ProposeRecovery(const RecoverPlacement& command, const Clock& clock, TimerQueue* executor,
+Status ProposeRecovery(Command command, const Clock& clock, TimerQueue* executor,
                        GroupClient* client) {
+  command.set_time_ms(clock.WallTimeMs());
   Status status;
   for (int attempt = 0; attempt < kRecoveryAttemptsMax; ++attempt) {
     status = SyncCall<CommandResult>([&](Callback<CommandResult> done) {
                executor->Post([&command, &clock, client, done = std::move(done)]() mutable {
-                 client->Propose({clock.WallTimeMs(), command},
-                                 clock.Now() + kRecoveryAttemptTimeout, std::move(done));
+                 client->Propose(command, clock.Now() + kRecoveryAttemptTimeout, std::move(done));
                });
              }).status();
     if (status.ok()) break;
@@ -94,7 +95,7 @@ std::vector<cluster::NodeInfo> NodesWithoutResponse(const RecoveryInput& input) 
   return nodes;
 }
 
-StatusOr<RecoverPlacement> PlanRecovery(const RecoveryInput& input) {
+StatusOr<Command> PlanRecovery(const RecoveryInput& input) {
   const cluster::ClusterMap& map = *input.newest_map;
   bool is_member = false;
   NodeId surviving_member;
@@ -119,15 +120,14 @@ StatusOr<RecoverPlacement> PlanRecovery(const RecoveryInput& input) {
                     "add it to --lost-nodes if it is permanently lost",
                     missing.front().node.value(), missing.front().addresses.internal));
   }
-  RecoverPlacement command;
-  command.member = {ReplicaId(highest.value() + kRecoveryIdGap), input.survivor.node};
-  command.lost_nodes.assign(input.lost.begin(), input.lost.end());
+  const cluster::ShardReplica member{ReplicaId(highest.value() + kRecoveryIdGap),
+                                     input.survivor.node};
   // If the newest cluster map is newer than the survivor's checkpoint, restore the catalog from
   // that map. The comparison uses the checkpoint because it contains only committed entries. The
   // survivor's log may reach a higher map version, but its last entries may be uncommitted ones
   // that a later leader overwrote on the other members.
-  if (map.version > input.checkpoint_version) command.newer = CatalogFromMap(map);
-  return command;
+  return commands::RecoverPlacement(member, {input.lost.begin(), input.lost.end()},
+                                    map.version > input.checkpoint_version ? &map : nullptr);
 }
 
 std::string DescribeRecovery(const RecoveryInput& input) {
@@ -164,7 +164,7 @@ StatusOr<cluster::ClusterMapPtr> LoadCheckpointedMap(const std::string& dir) {
   return machine->Map();
 }
 
-Status CommitRecovery(const RecoverPlacement& command, const PlacementOptions& options,
+Status CommitRecovery(const Command& command, const PlacementOptions& options,
                       const PlacementEnvironment& environment) {
   const bool has_log = options.self != ReplicaId();
   VECTRON_ASSIGN_OR_RETURN(
@@ -173,7 +173,7 @@ Status CommitRecovery(const RecoverPlacement& command, const PlacementOptions& o
               : CatalogMachine::Open({.dir = options.dir, .runtime = environment.runtime}));
   consensus::GroupOptions group;
   group.group = kPlacementGroup;
-  group.self = command.member.replica;
+  group.self = ReplicaId(command.recover_placement().member().replica());
   group.recovered_from = options.self;
   if (!has_log) group.initial_members = {{group.self, options.node}};
   // Start only the Raft group, without the rest of the placement driver, so that no cluster map is

@@ -31,9 +31,10 @@ struct RecoveryInput {
 // acted on a map that is newer than `input.newest_map`.
 std::vector<cluster::NodeInfo> NodesWithoutResponse(const RecoveryInput& input);
 
-// Returns the command to pass to CommitRecovery. If recovery is unnecessary or could cause a split
-// brain, returns INVALID_ARGUMENT with a message that tells the operator what to do instead.
-StatusOr<RecoverPlacement> PlanRecovery(const RecoveryInput& input);
+// Returns the RecoverPlacement command to pass to CommitRecovery. If recovery is unnecessary or
+// could cause a split brain, returns INVALID_ARGUMENT with a message that tells the operator what
+// to do instead.
+StatusOr<Command> PlanRecovery(const RecoveryInput& input);
 
 // Describes what the recovery would do and what could be lost, for the operator.
 std::string DescribeRecovery(const RecoveryInput& input);
@@ -42,11 +43,11 @@ std::string DescribeRecovery(const RecoveryInput& input);
 // a map with version 0. Errors: CORRUPTION, INCOMPATIBLE_FORMAT.
 StatusOr<cluster::ClusterMapPtr> LoadCheckpointedMap(const std::string& dir);
 
-// Gives the survivor a new replica id: the new replica `command.member` takes over the Raft log of
+// Gives the survivor a new replica id: the command's `member` takes over the Raft log of
 // the old replica `options.self`, which can never start again, or starts a new log if that id is 0.
 // Then commits `command` and writes a checkpoint. Blocks until done, and leaves the group stopped.
-// After an error or a crash, call this again with the same `command.member`.
-Status CommitRecovery(const RecoverPlacement& command, const PlacementOptions& options,
+// After an error or a crash, call this again with the same `member`.
+Status CommitRecovery(const Command& command, const PlacementOptions& options,
                       const PlacementEnvironment& environment);
 
 }  // namespace vectron::placement

@@ -16,7 +16,7 @@ namespace {
 class PlacementRecoveryTest : public ::testing::Test {
  protected:
   PlacementRecoveryTest() {
-    testing::ApplyOk({1, InitCluster{"c1", testing::InitialMembers(5), 5}}, &catalog_);
+    testing::ApplyOk(commands::InitCluster("c1", testing::InitialMembers(5), 5), &catalog_);
     Create("old", 2, &catalog_);
     input_.survivor = {ReplicaId(1), NodeId(1)};
     input_.lost = {NodeId(3), NodeId(4), NodeId(5)};
@@ -26,12 +26,12 @@ class PlacementRecoveryTest : public ::testing::Test {
   }
 
   static void Create(const std::string& name, uint64_t node, Catalog* catalog) {
-    testing::ApplyOk({1, CreateCollection{testing::Config(name), {{NodeId(node)}}}}, catalog);
+    testing::ApplyOk(commands::CreateCollection({testing::Config(name)}, {{NodeId(node)}}),
+                     catalog);
   }
 
   void Recover() {
-    const Command command{1, PlanRecovery(input_).value()};
-    EXPECT_EQ(DecodeCommand(EncodeCommand(command)).value(), command);
+    const Command command = DecodeCommand(EncodeCommand(PlanRecovery(input_).value())).value();
     testing::ApplyOk(command, &catalog_);
     const Catalog recovered = catalog_;
     testing::ApplyOk(command, &catalog_);
@@ -54,8 +54,9 @@ TEST_F(PlacementRecoveryTest, SurvivorBecomesTheOnlyMemberUnderANewId) {
   EXPECT_EQ(catalog_.placement.replicas[0].node, NodeId(1));
   EXPECT_GT(catalog_.placement.replicas[0].replica, ReplicaId(5));
   EXPECT_EQ(catalog_.nodes.at(NodeId(2)).state, cluster::NodeState::kUp);
-  EXPECT_EQ(ReasonOf(ApplyCommand({1, testing::Registration(3)}, &catalog_).status()),
-            Reason::kInvalidArgument);
+  EXPECT_EQ(
+      ReasonOf(ApplyCommand(commands::RegisterNode(testing::Registration(3)), &catalog_).status()),
+      Reason::kInvalidArgument);
   // A tombstone tells a node to delete its replica. Only node 2 gets one, because the lost nodes
   // are removed from the cluster.
   ASSERT_EQ(catalog_.tombstones.size(), 1u);
@@ -68,7 +69,7 @@ TEST_F(PlacementRecoveryTest, StaleSurvivorUsesTheNewestMapAndReusesNoIds) {
   Create("seen", 2, &lost_catalog);
   input_.newest_map = MakeClusterMap(lost_catalog);
   Create("unseen", 3, &lost_catalog);
-  testing::ApplyOk({1, testing::Registration(6)}, &lost_catalog);
+  testing::ApplyOk(commands::RegisterNode(testing::Registration(6)), &lost_catalog);
   // The survivor's log ends with uncommitted entries that conflict with the lost majority's log.
   Create("overwritten1", 1, &catalog_);
   Create("overwritten2", 1, &catalog_);
@@ -110,7 +111,7 @@ TEST_F(PlacementRecoveryTest, RejectsUnnecessaryOrUnsafeRecovery) {
 }
 
 TEST_F(PlacementRecoveryTest, OtherNodeRecoversOnlyIfNoMemberSurvives) {
-  testing::ApplyOk({1, testing::Registration(6)}, &catalog_);
+  testing::ApplyOk(commands::RegisterNode(testing::Registration(6)), &catalog_);
   input_.newest_map = MakeClusterMap(catalog_);
   input_.survivor = {ReplicaId(), NodeId(6)};
   input_.checkpoint_version = 0;

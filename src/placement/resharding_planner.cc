@@ -14,6 +14,7 @@
 #include "base/test_config.h"
 #include "model/resharding.h"
 #include "model/tenant.h"
+#include "placement/commands.h"
 
 namespace vectron::placement {
 namespace {
@@ -21,7 +22,7 @@ namespace {
 using Group = ClusterView::Group;
 using Groups = std::span<const Group>;
 using Replica = ClusterView::Replica;
-using Step = AdvanceResharding::Step;
+using Step = ReshardingStep;
 
 // Each feed scans its whole source, so one resharding gives a source at most this many targets.
 constexpr size_t kTargetsPerSourceMax = 8;
@@ -207,8 +208,7 @@ class CollectionPlanner {
       }
     }
     if (const std::optional<Step> step = NextStep(sources, targets)) {
-      plan_.update.advanced.push_back(
-          {collection_.config.name, resharding.targets.front().id, *step});
+      *plan_.update.add_advanced() = commands::AdvanceResharding(collection_, *step);
     }
   }
 
@@ -407,19 +407,14 @@ class CollectionPlanner {
 
   // Chooses nodes for the targets, and begins. Returns why that is impossible, or "".
   std::string Place(const Wish& wish) {
-    BeginResharding begin{.collection = collection_.config.name,
-                          .fence_version = collection_.fence_version(),
-                          .requested_shard_count = collection_.requested_shard_count,
-                          .sources = {},
-                          .ranges = wish.ranges,
-                          .placements = {},
-                          .start_index = {}};
+    std::vector<ShardId> sources;
+    LogIndex start_index;
     Footprint total;
     size_t replica_count = 0;
     for (const Group& source : wish.sources) {
-      begin.sources.push_back(source.shard->id);
-      begin.start_index =
-          std::max(begin.start_index, LogIndex(source.leader->applied.value() + kStartIndexMargin));
+      sources.push_back(source.shard->id);
+      start_index =
+          std::max(start_index, LogIndex(source.leader->applied.value() + kStartIndexMargin));
       total += source.footprint;
       replica_count = std::max(replica_count, source.replicas.size());
     }
@@ -431,6 +426,7 @@ class CollectionPlanner {
     }
     std::vector<size_t> leader_counts;
     for (const ClusterView::Node& node : view_.nodes()) leader_counts.push_back(node.leader_count);
+    commands::Placements placements;
     for (const HashRange& range : wish.ranges) {
       Group target;
       target.collection = &collection_;
@@ -453,10 +449,11 @@ class CollectionPlanner {
         }
         nodes.push_back(*node);
       }
-      begin.placements.push_back(WithLeaderFirst(view_, nodes, &leader_counts));
+      placements.push_back(WithLeaderFirst(view_, nodes, &leader_counts));
     }
     selector_ = selector;
-    plan_.update.begun.push_back(std::move(begin));
+    *plan_.update.add_begun() =
+        commands::BeginResharding(collection_, sources, wish.ranges, placements, start_index);
     return "";
   }
 
@@ -483,7 +480,7 @@ void PlanReshardings(const ClusterView& view, size_t count_max, const std::set<G
     if (group.collection->resharding.has_value()) {
       planner.Advance();
     } else {
-      planner.Begin(running_count + plan->update.begun.size() < count_max);
+      planner.Begin(running_count + plan->update.begun_size() < count_max);
     }
   }
 }

@@ -3,13 +3,13 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "placement/catalog_codec.h"
 #include "placement/testing/catalog_fixture.h"
 
 namespace vectron::placement {
 namespace {
 
 using ::testing::HasSubstr;
-using Step = AdvanceResharding::Step;
 
 constexpr uint64_t kGiB = uint64_t{1} << 30;
 
@@ -20,10 +20,10 @@ class ReshardingPlannerTest : public ::testing::Test {
   void Create(std::vector<uint64_t> capacities, uint32_t shard_count = 1) {
     capacities_ = std::move(capacities);
     catalog_ = testing::ClusterOf(capacities_.size());
-    Apply(CreateCollection{testing::Config("a", shard_count),
-                           std::vector(shard_count, std::vector{NodeId(1)})});
+    Apply(commands::CreateCollection({testing::Config("a", shard_count)},
+                                     std::vector(shard_count, std::vector{NodeId(1)})));
   }
-  void Apply(decltype(Command::body) body) { testing::ApplyOk({1, std::move(body)}, &catalog_); }
+  void Apply(const Command& command) { testing::ApplyOk(command, &catalog_); }
   const cluster::CollectionInfo& collection() const { return catalog_.collections.at("a"); }
 
   cluster::ReplicaReport ReportOf(const cluster::ShardInfo& shard, ReplicaId replica) const {
@@ -65,10 +65,10 @@ class ReshardingPlannerTest : public ::testing::Test {
   // Commits the planned steps until there are none. Returns the number of shards.
   size_t Settle() {
     for (int i = 0; i < 100; ++i) {
-      UpdateReplicas update = CurrentPlan().update;
-      if (update.begun.empty() && update.advanced.empty()) return collection().shards.size();
-      update.changes.clear();
-      Apply(update);
+      pb::UpdateReplicas update = CurrentPlan().update;
+      if (update.begun().empty() && update.advanced().empty()) return collection().shards.size();
+      update.clear_changes();
+      Apply(commands::UpdateReplicas(update));
     }
     return 0;
   }
@@ -93,7 +93,7 @@ TEST_F(ReshardingPlannerTest, ShardsFollowTheDataWithoutFlapping) {
 TEST_F(ReshardingPlannerTest, RequestedCountIsReachedAndBecomesTheMinimum) {
   Create({64 * kGiB});
   for (const uint32_t count : {3u, 20u, 7u, 2u}) {
-    Apply(RequestShardCount{"a", count});
+    Apply(commands::RequestShardCount("a", count));
     ASSERT_EQ(Settle(), count);
     for (size_t i = 0; i < count; ++i) {
       EXPECT_EQ(collection().shards[i].range, SplitHashSpace(count)[i]);
@@ -141,15 +141,15 @@ TEST_F(ReshardingPlannerTest, SwitchWaitsForTheIndexesAndAbortsIfMemoryRunsShort
   EXPECT_EQ(Settle(), 1u);
   ASSERT_TRUE(collection().resharding.has_value());
   other_bytes_ = 7 * kGiB / 2;
-  EXPECT_EQ(CurrentPlan().update.advanced.at(0).step, Step::kAbort);
+  EXPECT_EQ(StepOf(CurrentPlan().update.advanced().at(0)).value(), ReshardingStep::kAbort);
 }
 
 TEST_F(ReshardingPlannerTest, CancellingAbortsOnlyBeforeTheSwitch) {
   Create({64 * kGiB});
   for (const size_t step_count : {1, 2}) {
-    Apply(RequestShardCount{"a", 2});
-    for (size_t i = 0; i < step_count; ++i) Apply(CurrentPlan().update);
-    Apply(RequestShardCount{"a", 0});
+    Apply(commands::RequestShardCount("a", 2));
+    for (size_t i = 0; i < step_count; ++i) Apply(commands::UpdateReplicas(CurrentPlan().update));
+    Apply(commands::RequestShardCount("a", 0));
     EXPECT_EQ(collection().resharding.has_value(), step_count == 2);
   }
 }

@@ -12,6 +12,7 @@
 #include "consensus/applier.h"
 #include "consensus/salvage.h"
 #include "placement/catalog_machine.h"
+#include "placement/commands.h"
 #include "placement/shard_recovery.h"
 
 namespace vectron::placement {
@@ -49,26 +50,24 @@ StatusOr<cluster::ClusterMapPtr> LoadRemains(const std::string& dir, const conse
 }
 
 // Returns the next command that lets `node` serve the shard without other nodes, if there is one.
-std::optional<decltype(Command::body)> NextTakeoverStep(const cluster::ClusterMap& map,
-                                                        const cluster::CollectionInfo& collection,
-                                                        const cluster::ShardInfo& shard,
-                                                        NodeId node) {
+std::optional<Command> NextTakeoverStep(const cluster::ClusterMap& map,
+                                        const cluster::CollectionInfo& collection,
+                                        const cluster::ShardInfo& shard, NodeId node) {
   for (const cluster::ShardReplica& copy : shard.Copies()) {
     if (copy.node != node) continue;
     // Only the running node knows whether a joining replica has received anything.
     if (copy.state == cluster::ReplicaState::kJoining || shard.replicas == std::vector{copy})
       return std::nullopt;
-    return RecoverShard{shard.id, shard.epoch.conf_version, copy.replica};
+    return commands::RecoverShard(shard, copy.replica);
   }
   const std::optional<cluster::Resharding>& resharding = collection.resharding;
   if (!resharding.has_value() || resharding->sources == std::vector{shard.id})
     return NextReplacementStep(collection, shard, LogIndex(), node).value_or(AdminPlan()).command;
   // Do not abort: a source may be sealed, and the targets may have the points of a lost one.
   if (collection.IsSource(shard.id) && !resharding->is_switching) {
-    UpdateReplicas update;
-    update.advanced = {
-        {collection.config.name, resharding->targets.front().id, AdvanceResharding::Step::kSwitch}};
-    return update;
+    pb::UpdateReplicas update;
+    *update.add_advanced() = commands::AdvanceResharding(collection, ReshardingStep::kSwitch);
+    return commands::UpdateReplicas(std::move(update));
   }
   const bool has_former_replica =
       std::any_of(map.tombstones.begin(), map.tombstones.end(), [&](const auto& removed) {
@@ -78,19 +77,19 @@ std::optional<decltype(Command::body)> NextTakeoverStep(const cluster::ClusterMa
       !(CanStartEmpty(collection, shard.id) || IsEnabled(kEmptiedSources, map.cluster_version))) {
     return std::nullopt;
   }
-  return RecoverShard{shard.id, shard.epoch.conf_version, {}, node};
+  return commands::RefillShard(shard, node);
 }
 
 // Applies such commands until none of them changes the catalog.
 Status TakeOverShards(NodeId node, const CatalogMachine& machine,
-                      absl::FunctionRef<Status(decltype(Command::body))> apply) {
+                      absl::FunctionRef<Status(const Command&)> apply) {
   for (cluster::ClusterMapPtr map; map == nullptr || map->version != machine.Map()->version;) {
     map = machine.Map();
     for (const auto& [name, collection] : map->collections) {
       for (const cluster::ShardInfo* shard : collection.AllShards()) {
-        auto command = NextTakeoverStep(*map, collection, *shard, node);
+        const auto command = NextTakeoverStep(*map, collection, *shard, node);
         if (!command.has_value()) continue;
-        VECTRON_RETURN_IF_ERROR(apply(*std::move(command)));
+        VECTRON_RETURN_IF_ERROR(apply(*command));
         break;  // `collection` is out of date.
       }
     }
@@ -128,26 +127,26 @@ StatusOr<SalvagedCatalog> SalvageCatalog(const std::string& dir, const std::stri
                            CatalogMachine::Open({.dir = new_dir}));
   SalvagedCatalog salvaged;
   VECTRON_ASSIGN_OR_RETURN(salvaged.map, LoadRemains(dir, log, cached_map, machine.get()));
-  RecoverPlacement command;
-  if (salvaged.map == cached_map) command.newer = CatalogFromMap(*cached_map);
   for (const cluster::ShardReplica& replica : salvaged.map->placement.replicas) {
     salvaged.member =
         std::max(salvaged.member, ReplicaId(replica.replica.value() + kRecoveryIdGap));
   }
-  command.member = {salvaged.member, node};
+  std::vector<NodeId> lost_nodes;
   for (const cluster::NodeInfo& info : salvaged.map->nodes) {
-    if (remove_other_nodes && info.node != node) command.lost_nodes.push_back(info.node);
+    if (remove_other_nodes && info.node != node) lost_nodes.push_back(info.node);
   }
   // Use an index beyond the old log. If a crash leaves that log in place, it is then found damaged.
   salvaged.applied = consensus::SalvageEntries(log, kPlacementGroup, machine->AppliedIndex()).last;
-  const auto apply = [&](decltype(Command::body) body) -> Status {
+  const auto apply = [&](const Command& command) -> Status {
     salvaged.applied = Next(salvaged.applied);
-    const std::string encoded = EncodeCommand({0, std::move(body)});
+    const std::string encoded = EncodeCommand(command);
     const consensus::CommittedEntry entry{salvaged.applied, Term(1), {}, encoded};
     VECTRON_ASSIGN_OR_RETURN(const auto results, machine->Apply({&entry, 1}));
     return results.front().status();
   };
-  VECTRON_RETURN_IF_ERROR(apply(std::move(command)));
+  const cluster::ClusterMap* newer_map = salvaged.map == cached_map ? cached_map.get() : nullptr;
+  VECTRON_RETURN_IF_ERROR(
+      apply(commands::RecoverPlacement({salvaged.member, node}, lost_nodes, newer_map)));
   if (remove_other_nodes) VECTRON_RETURN_IF_ERROR(TakeOverShards(node, *machine, apply));
   VECTRON_RETURN_IF_ERROR(machine->WriteCheckpoint());
   return salvaged;

@@ -7,6 +7,8 @@
 #include <set>
 #include <tuple>
 
+#include "cluster/catalog_proto.h"
+#include "placement/commands.h"
 #include "placement/node_selector.h"
 #include "placement/read_replica_planner.h"
 #include "placement/resharding_planner.h"
@@ -66,7 +68,8 @@ class Planner {
   }
 
   Plan Run() {
-    plan_.update.destroyed = view_.destroyed();
+    for (const cluster::Tombstone& tombstone : view_.destroyed())
+      cluster::catalog_proto::ToProto(tombstone, plan_.update.add_destroyed());
     for (const Group& group : view_.groups()) {
       if (group.is_changing()) AdvanceChange(group);
     }
@@ -78,12 +81,13 @@ class Planner {
     ForEachIdleGroup(options_.repairs_max, &Planner::MoveOffDrainingNode);
     ForEachIdleGroup(options_.rebalance_moves_max, &Planner::SpreadAcrossFailureDomains);
     PlanReshardings(view_, options_.reshardings_max, changing_groups_, &selector_, &plan_);
-    for (const BeginResharding& begun : plan_.update.begun) {
-      for (const ShardId source : begun.sources) changing_groups_.insert(GroupOf(source));
+    for (const pb::BeginResharding& begun : plan_.update.begun()) {
+      for (const uint64_t source : begun.sources())
+        changing_groups_.insert(GroupOf(ShardId(source)));
     }
     ForEachIdleGroup(options_.repairs_max, &Planner::AdjustReadReplicas);
     // The loads of this plan's sources are out of date.
-    if (plan_.update.begun.empty()) Balance();
+    if (plan_.update.begun().empty()) Balance();
     if (changing_count_ == 0) BalanceVoters();
     return std::move(plan_);
   }
@@ -94,7 +98,9 @@ class Planner {
   void AdvanceChange(const Group& group) {
     changing_groups_.insert(group.group);
     if (group.leader.has_value() && group.leader->conf_version >= group.conf_version) {
-      plan_.update.completed.push_back({group.group, group.conf_version});
+      pb::CompletedChange* completed = plan_.update.add_completed();
+      completed->set_group(group.group.value());
+      completed->set_conf_version(group.conf_version);
     } else if (!RepairChange(group)) {
       const bool is_progressing =
           std::none_of(group.replicas.begin(), group.replicas.end(), [](const Replica& replica) {
@@ -333,13 +339,14 @@ class Planner {
   // A membership change that is being planned. `target_nodes` lists the nodes that are members once
   // the change completes.
   struct Change {
-    explicit Change(const Group& of) : group(of), body{group.group, group.conf_version, {}, {}} {
+    explicit Change(const Group& of)
+        : group(of), body(commands::ReplicaChange(group.group, group.conf_version)) {
       for (const Replica& replica : group.replicas) {
         if (!replica.is_leaving()) target_nodes.push_back(replica.node);
       }
     }
     const Group& group;
-    ReplicaChange body;
+    pb::ReplicaChange body;
     std::vector<size_t> target_nodes;
   };
 
@@ -386,9 +393,9 @@ class Planner {
     if (!group.leader.has_value() && !group.is_placement()) return false;
     const Replica* best = nullptr;
     for (const Replica& replica : group.replicas) {
-      const std::vector<ReplicaId>& retained_replicas = change->body.keep;
+      const auto& retained_replicas = change->body.keep_replicas();
       const bool is_retained = std::find(retained_replicas.begin(), retained_replicas.end(),
-                                         replica.info.replica) != retained_replicas.end();
+                                         replica.info.replica.value()) != retained_replicas.end();
       if (!replica.is_leaving() || !replica.live || is_retained) continue;
       const auto applied = [](const Replica& r) {
         return r.report == nullptr ? LogIndex() : r.report->stats.applied;
@@ -396,7 +403,7 @@ class Planner {
       if (best == nullptr || applied(*best) < applied(replica)) best = &replica;
     }
     if (best == nullptr) return false;
-    change->body.keep.push_back(best->info.replica);
+    change->body.add_keep_replicas(best->info.replica.value());
     change->target_nodes.push_back(best->node);
     selector_.OnAdded(group, best->node);
     return true;
@@ -404,13 +411,13 @@ class Planner {
 
   bool Add(std::optional<size_t> node, Change* change) {
     if (!node.has_value()) return false;
-    change->body.add.push_back(view_.nodes()[*node].info->node);
+    change->body.add_add_nodes(view_.nodes()[*node].info->node.value());
     change->target_nodes.push_back(*node);
     return true;
   }
 
   void Remove(const Replica& replica, Change* change) {
-    change->body.remove.push_back(replica.info.replica);
+    change->body.add_remove_replicas(replica.info.replica.value());
     change->target_nodes.erase(
         std::find(change->target_nodes.begin(), change->target_nodes.end(), replica.node));
     selector_.OnRemoved(change->group, replica.node);
@@ -425,10 +432,10 @@ class Planner {
   }
 
   bool Submit(Change change) {
-    if (change.body.empty()) return false;
-    changing_groups_.insert(change.body.group);
+    if (IsEmpty(change.body)) return false;
+    changing_groups_.insert(change.group.group);
     ++changing_count_;
-    plan_.update.changes.push_back(std::move(change.body));
+    *plan_.update.add_changes() = std::move(change.body);
     return true;
   }
 

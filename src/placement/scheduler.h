@@ -44,7 +44,7 @@ struct BlockedGroup {
 
 struct Plan {
   Divergence divergence;
-  UpdateReplicas update;
+  pb::UpdateReplicas update;
   // Leadership transfers. Each is resent to the shard's current leader until it completes.
   std::vector<std::pair<NodeId, cluster::LeaderTransfer>> transfers;
   std::vector<BlockedGroup> blocked;

@@ -26,9 +26,9 @@ bool AcceptsShardReplicas(const ClusterView::Node& node) {
 class RandomScenario {
  public:
   explicit RandomScenario(uint64_t seed) : random_(seed), cluster_(OptionsOf(seed)) {
-    RegisterNode first = testing::Registration(1);
-    first.info.roles.worker = false;  // the placement driver's leader, which never fails
-    cluster_.Apply(first);
+    cluster::RegisterRequest first = testing::Registration(1);
+    first.roles.worker = false;  // the placement driver's leader, which never fails
+    cluster_.Apply(commands::RegisterNode(first));
     zone_count_ = random_.Below(4);
     for (uint64_t i = 3 + random_.Below(4); i > 0; --i) Join();
     cluster_.Run(seconds(5));

@@ -27,9 +27,9 @@ class SchedulerTest : public ::testing::Test {
 
   void StartCluster(const SimulatedCluster::Options& options) {
     cluster_ = std::make_unique<SimulatedCluster>(options);
-    RegisterNode first = testing::Registration(1);
-    first.info.roles.worker = false;
-    cluster_->Apply(first);
+    cluster::RegisterRequest first = testing::Registration(1);
+    first.roles.worker = false;
+    cluster_->Apply(commands::RegisterNode(first));
   }
   // Returns the id of the first new worker.
   NodeId AddWorkers(int count, const cluster::Labels& labels = {}) {
@@ -81,7 +81,7 @@ TEST_F(SchedulerTest, BalancedClusterIsUnchanged) {
 TEST(LeaderBalance, TransferWaitsForFollowerToCatchUpUnlessOperatorChoseIt) {
   Catalog catalog = testing::ClusterOf(2);
   const std::vector nodes{NodeId(1), NodeId(2)};
-  testing::ApplyOk({1, CreateCollection{Config("a", 2, 2), {nodes, nodes}}}, &catalog);
+  testing::ApplyOk(commands::CreateCollection({Config("a", 2, 2)}, {nodes, nodes}), &catalog);
   const std::vector<cluster::ShardInfo>& shards = catalog.collections.at("a").shards;
   Liveness liveness(seconds(5));
   // Sends a heartbeat from each node and returns the number of planned leadership transfers. Node 1

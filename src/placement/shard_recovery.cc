@@ -8,6 +8,7 @@
 #include <optional>
 #include <utility>
 
+#include "placement/commands.h"
 #include "placement/node_selector.h"
 #include "placement/resharding_planner.h"
 
@@ -16,7 +17,6 @@ namespace {
 
 using Group = ClusterView::Group;
 using Replica = ClusterView::Replica;
-using Step = AdvanceResharding::Step;
 
 std::vector<const Replica*> CopiesOf(const Group& shard) {
   std::vector<const Replica*> copies;
@@ -144,7 +144,7 @@ Status Preview(const Group& shard, const ClusterView& view, const std::string& o
 StatusOr<AdminPlan> ContinueFrom(const Replica& survivor, const Group& shard,
                                  bool accepts_data_loss, const ClusterView& view) {
   if (accepts_data_loss) {
-    return AdminPlan{RecoverShard{shard.shard->id, shard.conf_version, survivor.info.replica}, {}};
+    return AdminPlan{commands::RecoverShard(*shard.shard, survivor.info.replica)};
   }
   std::vector<uint64_t> others;
   for (const Replica* copy : CopiesOf(shard)) {
@@ -174,7 +174,7 @@ StatusOr<AdminPlan> StartEmpty(const Group& shard, bool accepts_data_loss,
                                const ClusterView& view) {
   VECTRON_ASSIGN_OR_RETURN(const NodeId node, SelectNode(shard, view));
   if (accepts_data_loss) {
-    return AdminPlan{RecoverShard{shard.shard->id, shard.conf_version, {}, node}, {}};
+    return AdminPlan{commands::RefillShard(*shard.shard, node)};
   }
   return Preview(shard, view,
                  shard.is_target()
@@ -213,9 +213,9 @@ StatusOr<AdminPlan> ReplaceWithNewShard(const Group& shard, bool accepts_data_lo
   }
   if (lost.empty()) return step;
   return AdminPlan{
-      SetNodeState{NodeId(lost.front()), cluster::NodeState::kRemoved, view.catalog().map_version},
-      {},
-      /*is_partial=*/true};
+      .command = commands::SetNodeState(NodeId(lost.front()), cluster::NodeState::kRemoved,
+                                        view.catalog().map_version),
+      .is_partial = true};
 }
 
 }  // namespace
@@ -245,23 +245,17 @@ StatusOr<AdminPlan> PlanShardRecovery(const Group& shard, bool accepts_data_loss
 StatusOr<AdminPlan> NextReplacementStep(const cluster::CollectionInfo& collection,
                                         const cluster::ShardInfo& shard, LogIndex applied,
                                         NodeId node) {
-  const std::string& name = collection.config.name;
-  UpdateReplicas update;
+  pb::UpdateReplicas update;
   if (!collection.resharding.has_value()) {
-    const LogIndex last = std::max(applied, shard.start_index);
-    update.begun = {{.collection = name,
-                     .fence_version = collection.fence_version(),
-                     .requested_shard_count = collection.requested_shard_count,
-                     .sources = {shard.id},
-                     .ranges = {shard.range},
-                     .placements = {{node}},
-                     .start_index = LogIndex(last.value() + kStartIndexMargin)}};
-    return AdminPlan{std::move(update), {}, /*is_partial=*/true};
+    const LogIndex start_index(std::max(applied, shard.start_index).value() + kStartIndexMargin);
+    *update.add_begun() =
+        commands::BeginResharding(collection, {shard.id}, {shard.range}, {{node}}, start_index);
+    return AdminPlan{.command = commands::UpdateReplicas(std::move(update)), .is_partial = true};
   }
-  const ShardId target = collection.resharding->targets.front().id;
   if (collection.resharding->sources == std::vector{shard.id}) {
-    update.advanced = {{name, target, Step::kSwitch}, {name, target, Step::kPublish}};
-    return AdminPlan{std::move(update), {}};
+    *update.add_advanced() = commands::AdvanceResharding(collection, ReshardingStep::kSwitch);
+    *update.add_advanced() = commands::AdvanceResharding(collection, ReshardingStep::kPublish);
+    return AdminPlan{commands::UpdateReplicas(std::move(update))};
   }
   if (collection.resharding->is_switching) {
     return MakeError(
@@ -270,8 +264,8 @@ StatusOr<AdminPlan> NextReplacementStep(const cluster::CollectionInfo& collectio
                     "split or merge of its collection is switching, until all nodes are upgraded",
                     shard.id.value()));
   }
-  update.advanced = {{name, target, Step::kAbort}};
-  return AdminPlan{std::move(update), {}, /*is_partial=*/true};
+  *update.add_advanced() = commands::AdvanceResharding(collection, ReshardingStep::kAbort);
+  return AdminPlan{.command = commands::UpdateReplicas(std::move(update)), .is_partial = true};
 }
 
 std::vector<std::string> ShardRecoveryAdvice(const ClusterView& view) {

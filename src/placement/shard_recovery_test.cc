@@ -2,8 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include <variant>
-
 #include "placement/testing/reported_shard.h"
 
 namespace vectron::placement {
@@ -15,7 +13,7 @@ TEST(ShardRecoveryTest, DamagedVoterIsPreferredOnlyToAnIncompleteCopy) {
   const auto survivor = [&shard] {
     const ClusterView view = shard.View();
     const AdminPlan plan = PlanShardRecovery(view.groups().back(), true, view).value();
-    return std::get<RecoverShard>(plan.command.value()).survivor;
+    return ReplicaId(plan.command.value().recover_shard().survivor());
   };
   cluster::ReplicaReport intact;
   intact.stats.point_count = 1;

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "placement/catalog.h"
+#include "placement/commands.h"
 
 namespace vectron::placement::testing {
 
@@ -33,14 +34,14 @@ inline std::vector<cluster::NodeInfo> InitialMembers(uint64_t count) {
   return initial_members;
 }
 
-// Returns the command that registers a new node, which has a store id but no node id yet.
-inline RegisterNode Registration(uint64_t store, std::string address = "",
-                                 cluster::Labels labels = {}) {
-  RegisterNode command;
-  command.info.store = StoreId(store);
-  command.info.addresses.internal = std::move(address);
-  command.info.labels = std::move(labels);
-  return command;
+// Returns the request of a new node, which has a store id but no node id yet.
+inline cluster::RegisterRequest Registration(uint64_t store, std::string address = "",
+                                             cluster::Labels labels = {}) {
+  cluster::RegisterRequest request;
+  request.store = StoreId(store);
+  request.addresses.internal = std::move(address);
+  request.labels = std::move(labels);
+  return request;
 }
 
 inline CommandResult ApplyOk(const Command& command, Catalog* catalog) {
@@ -53,9 +54,9 @@ inline CommandResult ApplyOk(const Command& command, Catalog* catalog) {
 // nodes then joined.
 inline Catalog ClusterOf(uint64_t node_count) {
   Catalog catalog;
-  ApplyOk({1, InitCluster{"c1", InitialMembers(1)}}, &catalog);
+  ApplyOk(commands::InitCluster("c1", InitialMembers(1), 1), &catalog);
   for (uint64_t store = 2; store <= node_count; ++store)
-    ApplyOk({2, Registration(store)}, &catalog);
+    ApplyOk(commands::RegisterNode(Registration(store)), &catalog);
   return catalog;
 }
 

@@ -27,13 +27,14 @@ SimulatedCluster::SimulatedCluster(const Options& options)
       now_(std::chrono::hours(1)),
       liveness_(kAliveTimeout) {
   liveness_.Reset(now_);
-  Apply(InitCluster{"c1", InitialMembers(1)});
+  Apply(commands::InitCluster("c1", InitialMembers(1), 1));
   nodes_[kPlacementLeader];
   next_store_id_ = 2;
 }
 
 NodeId SimulatedCluster::AddNode(const std::string& address, const cluster::Labels& labels) {
-  const NodeId node(Apply(Registration(next_store_id_++, address, labels)).id);
+  const NodeId node(
+      Apply(commands::RegisterNode(Registration(next_store_id_++, address, labels))).id);
   nodes_[node].address = address;
   liveness_.OnRegister(node, now_);
   return node;
@@ -44,23 +45,23 @@ std::optional<NodeId> SimulatedCluster::Wipe(NodeId id) {
   old.up = false;
   old.replicas.clear();
   if (liveness_.IsAlive(id, now_)) return std::nullopt;
-  RegisterNode replacement = Registration(next_store_id_++, old.address);
-  replacement.displaced_node = id;
-  replacement.remove_displaced = CheckSafeToRemove(View(), id).ok();
+  Command replacement = commands::RegisterNode(Registration(next_store_id_++, old.address));
+  replacement.mutable_register_node()->set_displaced_node(id.value());
+  replacement.mutable_register_node()->set_remove_displaced(CheckSafeToRemove(View(), id).ok());
   const NodeId node(Apply(replacement).id);
   nodes_[node].address = old.address;
   liveness_.OnRegister(node, now_);
   return node;
 }
 
-CommandResult SimulatedCluster::Apply(decltype(Command::body) body) {
-  const auto result = TryApply(std::move(body));
+CommandResult SimulatedCluster::Apply(const Command& command) {
+  const auto result = TryApply(command);
   VECTRON_CHECK_OK(result);
   return *result;
 }
 
-StatusOr<CommandResult> SimulatedCluster::TryApply(decltype(Command::body) body) {
-  return ApplyCommand({1, std::move(body)}, &catalog_);
+StatusOr<CommandResult> SimulatedCluster::TryApply(const Command& command) {
+  return ApplyCommand(command, &catalog_);
 }
 
 Status SimulatedCluster::RunAdminCommand(const cluster::ClusterChange& change) {
@@ -73,9 +74,9 @@ Status SimulatedCluster::RunAdminCommand(const cluster::ClusterChange& change) {
 }
 
 void SimulatedCluster::Create(const CollectionConfig& config) {
-  auto placements = PlanCollectionPlacement(config, View(), options_.scheduler);
+  const auto placements = PlanCollectionPlacement(config, View(), options_.scheduler);
   VECTRON_CHECK_OK(placements);
-  Apply(CreateCollection{config, *std::move(placements)});
+  Apply(commands::CreateCollection({config}, *placements));
 }
 
 ClusterView SimulatedCluster::View() const {
@@ -295,15 +296,15 @@ void SimulatedCluster::Schedule() {
     group.term = Term(group.term.value() + 1);
     ++leader_transfer_count_;
   }
-  std::vector<UpdateReplicas> commands = std::exchange(delayed_updates_, {});
+  std::vector<pb::UpdateReplicas> updates = std::exchange(delayed_updates_, {});
   const auto inject_fault = [&] {
     return random_.Below(100) < static_cast<uint64_t>(options_.loss_percent);
   };
-  if (!plan.update.empty()) {
-    if (!inject_fault()) commands.push_back(plan.update);
+  if (plan.update.ByteSizeLong() > 0) {
+    if (!inject_fault()) updates.push_back(plan.update);
     if (inject_fault()) delayed_updates_.push_back(plan.update);
   }
-  for (UpdateReplicas& command : commands) Apply(std::move(command));
+  for (const pb::UpdateReplicas& update : updates) Apply(commands::UpdateReplicas(update));
   const ClusterView view = View();
   for (const ClusterView::Group& group : view.groups()) {
     if (group.replicas.size() > 2 * size_t{std::max(group.target_size, 3u)} + 2) {

@@ -47,8 +47,8 @@ class SimulatedCluster {
   void Corrupt(NodeId node, ShardId shard) { nodes_.at(node).corrupt.insert(GroupOf(shard)); }
 
   // These apply a command to the catalog. Apply aborts if the command fails.
-  CommandResult Apply(decltype(Command::body) body);
-  StatusOr<CommandResult> TryApply(decltype(Command::body) body);
+  CommandResult Apply(const Command& command);
+  StatusOr<CommandResult> TryApply(const Command& command);
   // Executes an admin command as the placement driver would.
   Status RunAdminCommand(const cluster::ClusterChange& change);
   void Create(const CollectionConfig& config);
@@ -105,8 +105,8 @@ class SimulatedCluster {
   Liveness liveness_;
   std::map<NodeId, Node> nodes_;
   std::map<GroupId, GroupState> groups_;
-  std::vector<Pin> pins_;                        // shards that are exempt from rebalancing
-  std::vector<UpdateReplicas> delayed_updates_;  // redelivered in the next step
+  std::vector<Pin> pins_;                            // shards that are exempt from rebalancing
+  std::vector<pb::UpdateReplicas> delayed_updates_;  // redelivered in the next step
   uint64_t next_store_id_ = 1;
   size_t shard_copy_count_ = 0;
   size_t leader_transfer_count_ = 0;

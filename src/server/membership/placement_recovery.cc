@@ -176,7 +176,7 @@ Status MaybeRecoverPlacement(const ServeConfig& config, placement::PlacementOpti
     return OkStatus();
   }
   ProbeLostNodes(network->channels(), &input);
-  VECTRON_ASSIGN_OR_RETURN(placement::RecoverPlacement command, placement::PlanRecovery(input));
+  VECTRON_ASSIGN_OR_RETURN(placement::Command command, placement::PlanRecovery(input));
   if (replica_in_log == ReplicaId() && identity->placement_replica != ReplicaId())
     return InvalidArgument("this node has no Raft log for the placement group");
   VECTRON_RETURN_IF_ERROR(CheckPlacementIsDown(*environment.runtime, network->placement()));
@@ -186,11 +186,12 @@ Status MaybeRecoverPlacement(const ServeConfig& config, placement::PlacementOpti
         fmt::format("nothing was changed. With --accept-data-loss, {}", description));
   }
   VECTRON_LOG_WARN("unsafe recovery: {}", description);
-  if (was_interrupted) command.member.replica = replica_in_log;
+  placement::pb::Replica* const member = command.mutable_recover_placement()->mutable_member();
+  if (was_interrupted) member->set_replica(replica_in_log.value());
   options.node = identity->node;
   options.self = identity->placement_replica;
   VECTRON_RETURN_IF_ERROR(placement::CommitRecovery(command, options, environment));
-  return RecordPlacementReplica(config.data_dir, command.member.replica, identity);
+  return RecordPlacementReplica(config.data_dir, ReplicaId(member->replica()), identity);
 }
 
 cluster::ClusterMapPtr FetchNewestMap(const Identity& identity, cluster::ClusterMapPtr known,
