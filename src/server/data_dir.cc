@@ -115,46 +115,49 @@ bool IsIgnoredFile(std::string_view name) {
   return name == "lost+found" || name == ".gitkeep" || name == ".gitignore" || name == ".DS_Store";
 }
 
-// Returns false if the directory has a FORMAT file, and true if it is empty apart from LOCK and
-// ignored files. Returns an error if it has other files but no FORMAT file.
-StatusOr<bool> IsUninitialized(const std::string& dir) {
-  std::error_code error;
-  bool has_format = false;
-  std::vector<std::string> known_dirs;
-  std::string unexpected_file;
-  for (fs::directory_iterator it(dir, error), end; !error && it != end; it.increment(error)) {
-    const std::string name = it->path().filename();
-    if (name == "FORMAT") has_format = true;
-    if (name == "placement" || name == "raft" || name == "shards") known_dirs.push_back(name);
-    // A crash while FORMAT was being written may have left a temporary FORMAT.* file.
-    if (name != "LOCK" && !IsIgnoredFile(name) && name.rfind("FORMAT", 0) != 0)
-      unexpected_file = name;
-  }
-  if (error) return SystemError(dir, "cannot list", error.value());
-  if (has_format) return false;
+// Whether a node writes this file before it has an identity, or keeps it when its data is erased.
+// None of them depends on the directory's format.
+bool IsFileOfEmptyNode(std::string_view name) {
+  return name == "ports.json" || name == "ports.json.tmp" || name == "identity.tmp" ||
+         name == "identity.copy.tmp" || name == "ERASE" || name == "backups";
+}
+
+// Returns whether the directory has files whose format matters. A gateway's directory never has
+// any. Fails if it has such files but no FORMAT file.
+StatusOr<bool> HoldsData(const std::string& dir) {
+  VECTRON_ASSIGN_OR_RETURN(std::vector<std::string> names, storage::ListDirectory(dir));
+  const bool has_format = std::erase(names, "FORMAT") > 0;
+  const bool has_lock = std::erase(names, "LOCK") > 0;
+  std::erase_if(names, [&](const std::string& name) {
+    // In a directory that no node has used, a file such as ports.json belongs to someone else.
+    return IsIgnoredFile(name) || name == "FORMAT.tmp" ||
+           ((has_format || has_lock) && IsFileOfEmptyNode(name));
+  });
+  if (names.empty() || has_format) return !names.empty();
   // FORMAT is created before the subdirectories, so if they exist, FORMAT has been lost. Report
   // corruption only if at least two exist, because an unrelated directory could contain one of
   // these names by coincidence.
+  std::vector<std::string> known_dirs;
+  for (const char* name : {"placement", "raft", "shards"}) {
+    if (std::count(names.begin(), names.end(), name) > 0) known_dirs.emplace_back(name);
+  }
   if (known_dirs.size() > 1) {
-    std::sort(known_dirs.begin(), known_dirs.end());
     return Corruption(fmt::format("{}/FORMAT is missing, but the directory contains {}", dir,
                                   fmt::join(known_dirs, " and ")));
   }
-  if (!unexpected_file.empty()) {
-    return InvalidArgument(
-        fmt::format("{} is not a vectron data directory: it contains '{}' but no FORMAT file", dir,
-                    unexpected_file));
-  }
-  return true;
+  return InvalidArgument(
+      fmt::format("{} is not a vectron data directory: it contains '{}' but no FORMAT file", dir,
+                  names.front()));
 }
 
-// Checks the FORMAT file of the locked directory, and writes it if the directory is new.
+// Checks the FORMAT file of the locked directory. A directory without data counts as new, whatever
+// that file says.
 Status CheckOrWriteFormat(const std::string& dir) {
   const std::string path = dir + "/FORMAT";
-  const StatusOr<bool> is_new = IsUninitialized(dir);
-  if (!is_new.value_or(false)) {
-    const StatusOr<int> format = is_new.ok() ? ReadFormat(dir) : is_new.status();
-    if (format.value_or(0) == kFormatOfVersion1) return RaiseFormat(path);
+  const StatusOr<bool> holds_data = HoldsData(dir);
+  const StatusOr<int> format = holds_data.ok() ? ReadFormat(dir) : holds_data.status();
+  if (format.ok()) return *format == kFormatOfVersion1 ? RaiseFormat(path) : OkStatus();
+  if (holds_data.value_or(true)) {
     Status status = format.status();
     // An identity that this version can read shows that the directory is in this version's format.
     if (ReasonOf(status) != Reason::kCorruption || !LoadIdentity(dir).ok()) {
@@ -180,8 +183,11 @@ StatusOr<std::unique_ptr<DataDir>> DataDir::Open(const std::string& path, Upgrad
   if (error) return SystemError(path, "cannot open the data directory", error.value());
   // Locking writes to the directory. One in another format or with unrelated files must stay
   // untouched.
+  const StatusOr<bool> holds_data = HoldsData(absolute);
+  if (ReasonOf(holds_data.status()) == Reason::kInvalidArgument) return holds_data.status();
   const StatusOr<int> format = ReadFormat(absolute);
-  if (ReasonOf(format.status()) == Reason::kIncompatibleFormat) return format.status();
+  if (holds_data.value_or(true) && ReasonOf(format.status()) == Reason::kIncompatibleFormat)
+    return format.status();
   if (upgrade == Upgrade::kRefused && format.value_or(0) == kFormatOfVersion1) {
     return MakeError(Reason::kIncompatibleFormat,
                      fmt::format("{}: version 1.0 wrote this data directory, and could not open it "
@@ -189,8 +195,6 @@ StatusOr<std::unique_ptr<DataDir>> DataDir::Open(const std::string& path, Upgrad
                                  "backup and remove --cluster-version-max",
                                  absolute));
   }
-  Status contents = IsUninitialized(absolute).status();
-  if (ReasonOf(contents) == Reason::kInvalidArgument) return contents;
   VECTRON_ASSIGN_OR_RETURN(const int lock_fd, TakeLock(absolute));
   std::unique_ptr<DataDir> dir(new DataDir(absolute, lock_fd));
   if (upgrade != Upgrade::kNotNeeded || !format.ok())

@@ -34,7 +34,8 @@ class DataDir {
 
   // Creates the directory if it is missing and locks it. Fails if another process holds the lock
   // (see IsDataDirInUse). Other errors: INCOMPATIBLE_FORMAT, CORRUPTION, or INVALID_ARGUMENT if the
-  // directory holds something other than Vectron data. Restores a damaged FORMAT file.
+  // directory holds something other than Vectron data. Writes a damaged FORMAT file again if the
+  // directory has an intact identity, or no data.
   //
   // Deletes what an interrupted salvage has left.
   static StatusOr<std::unique_ptr<DataDir>> Open(const std::string& path,

@@ -43,6 +43,7 @@ TEST_F(DataDirTest, SecondOpenFailsAndNamesTheLockHolder) {
 
 TEST_F(DataDirTest, RejectsNewerAndMalformedFormats) {
   ASSERT_TRUE(OpenStatus().ok());
+  std::filesystem::create_directories(dir_ + "/raft");
   Write("FORMAT", "vectron data, format 4\n");
   EXPECT_EQ(ReasonOf(OpenStatus()), Reason::kIncompatibleFormat);
   for (const char* text : {"", "vectron data, format ", "vectron data, format 1x\n",
@@ -54,8 +55,27 @@ TEST_F(DataDirTest, RejectsNewerAndMalformedFormats) {
   EXPECT_TRUE(OpenStatus().ok());
 }
 
+TEST_F(DataDirTest, DirectoryWithoutDataIsNewWhateverHappenedToItsFormatFile) {
+  ASSERT_TRUE(OpenStatus().ok());
+  Write("ports.json", "{}");
+  Write("identity.tmp", "left by a crash during the first start");
+  std::filesystem::create_directories(dir_ + "/backups");
+  for (const char* text :
+       {"", "vectron data, for", "vectron data, format 1\n", "vectron data, format 7\n"}) {
+    Write("FORMAT", text);
+    EXPECT_EQ(OpenStatus(), OkStatus()) << text;
+  }
+  std::filesystem::remove(dir_ + "/FORMAT");
+  EXPECT_EQ(OpenStatus(), OkStatus());
+  // The data that follows is protected by the new file.
+  std::filesystem::create_directories(dir_ + "/raft");
+  EXPECT_EQ(OpenStatus(), OkStatus());
+}
+
 TEST_F(DataDirTest, LeavesUnrelatedDirectoryUntouched) {
   std::filesystem::create_directories(dir_);
+  Write("ports.json", "[22, 80]");
+  EXPECT_EQ(ReasonOf(OpenStatus()), Reason::kInvalidArgument);
   Write("thesis.tex", "\\documentclass");
   EXPECT_EQ(ReasonOf(OpenStatus()), Reason::kInvalidArgument);
   EXPECT_FALSE(std::filesystem::exists(dir_ + "/FORMAT"));

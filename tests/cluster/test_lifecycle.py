@@ -92,6 +92,7 @@ def test_gateway_is_stateless_and_unready_without_its_cluster(
     put(gateway, 1, 11)
     version = node.admin("status")["map_version"]
     assert gateway.stop() == 0
+    (gateway.data_dir / "FORMAT").write_text("damaged")
     assert get(gateway.start(), 1) == 11
     status = gateway.admin("status")
     assert (len(status["workers"]), status["map_version"]) == (1, version)

@@ -308,8 +308,11 @@ class Faults:
             return
         logs = [path for path in files if path.suffix == ".log"]
         path = rng.choice(rng.choice([files, logs or files]))
-        if not _is_repairable(path, node.disk.root):
-            return
+        if path.stem == "identity":
+            # A node that loses both copies needs an operator.
+            copies = [path.with_suffix(suffix) for suffix in ("", ".copy")]
+            if len({copy.exists() and copy.read_bytes() for copy in copies}) > 1:
+                return
         size = path.stat().st_size
         offset = rng.choice([rng.randrange(size), (size - 1) // SECTOR_BYTES * SECTOR_BYTES])
         damage = rng.choice(["flipping a bit", "zeroing a sector", "truncating"])
@@ -322,16 +325,6 @@ class Faults:
                 file.truncate()
             else:
                 file.write(bytes([old[0] ^ 1]) if damage == "flipping a bit" else bytes(len(old)))
-
-
-def _is_repairable(path, data_dir):
-    """Whether a node starts without an operator after damage to `path`."""
-    if path == data_dir / "FORMAT":  # Only the identity shows which format the directory had.
-        return (data_dir / "identity").exists()
-    if path.stem == "identity":  # The other copy must be intact.
-        copies = [path.with_suffix(suffix) for suffix in ("", ".copy")]
-        return len({copy.exists() and copy.read_bytes() for copy in copies}) == 1
-    return True
 
 
 FAULTS = [name for name in vars(Faults) if not name.startswith("_")]
