@@ -26,6 +26,7 @@ vectron_library(vectron_shard
     index/vector_field_index.cc
     read/expiry_scan.cc
     read/facet_counter.cc
+    read/field_counts.cc
     read/filter_evaluator.cc
     read/id_set_cache.cc
     read/pinned_views.cc

@@ -13,6 +13,14 @@ enum class Residency : uint8_t {
   kLoaded,     // The indexes are loaded too.
 };
 
+// Why a shard is read.
+enum class ReadPurpose : uint8_t {
+  kUse,  // The read loads the shard, and keeps it in memory as recently used.
+  // The read opens only the store and the payload indexes that it needs, and is not a use.
+  // Otherwise, a dashboard that polls every collection would keep all of them in memory.
+  kMonitoring,
+};
+
 // How a shard is used, and how ready it is.
 struct ShardUsage {
   Residency residency = Residency::kUnloaded;

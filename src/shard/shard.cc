@@ -385,16 +385,18 @@ void Shard::UnloadDenseIndexes(ShardState& state) const {
 }
 
 Status Shard::Read(absl::FunctionRef<Status(ShardReader&)> read, std::optional<LogIndex> view_index,
-                   ViewLease lease) const {
+                   ViewLease lease, ReadPurpose purpose) const {
+  const User user = purpose == ReadPurpose::kUse ? User::kClient : User::kMonitoring;
   auto waiting = ReadContext::Waiting::kIfCheaper;
   for (int attempt = 1;; ++attempt) {
-    VECTRON_ASSIGN_OR_RETURN(const ShardLoader::Current now, loader_->OpenStore(User::kClient));
+    VECTRON_ASSIGN_OR_RETURN(const ShardLoader::Current now, loader_->OpenStore(user));
     const std::shared_ptr<ShardState>& current = now.state;
+    const bool must_load = !now.has_indexes() && purpose == ReadPurpose::kUse;
     // A long load must not hold up a search thread, nor a read that another replica can serve.
     const bool is_deferred =
-        !now.has_indexes() && now.summary->stats.index_bytes >= options_.large_index_bytes;
+        must_load && now.summary->stats.index_bytes >= options_.large_index_bytes;
     // If this fails, the read finds out whether it needs the indexes.
-    if (!now.has_indexes() && !is_deferred) Load(Residency::kLoaded).IgnoreError();
+    if (must_load && !is_deferred) Load(Residency::kLoaded).IgnoreError();
     ReadViewPtr view = current->view();
     const bool is_old = view_index.has_value() && *view_index != view->applied();
     if (is_old) view = current->pinned_views.Find(*view_index);
@@ -424,6 +426,16 @@ Status Shard::Read(absl::FunctionRef<Status(ShardReader&)> read, std::optional<L
     if (!caught_up.ok() || attempt + 2 >= kReadAttemptsMax)
       waiting = ReadContext::Waiting::kIfRequired;
   }
+}
+
+std::optional<uint64_t> Shard::SummarizedFieldCount(const std::string& field) const {
+  const ShardLoader::Current now = loader_->current();
+  if (now.has_indexes()) return std::nullopt;
+  const auto found = now.summary->field_counts.find(field);
+  if (found == now.summary->field_counts.end()) return std::nullopt;
+  if (now.state != nullptr && !now.summary->HasSamePointsAs(now.state->view()->state))
+    return std::nullopt;
+  return found->second;
 }
 
 AppliedState Shard::applied() const {

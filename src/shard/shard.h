@@ -102,7 +102,10 @@ class Shard : public consensus::StateMachine {
   // See model/view_lease.h for `view_index` and `lease`. Returns ViewLostError if the named view is
   // gone, or if it lacks an index that the current view has by now.
   Status Read(absl::FunctionRef<Status(ShardReader&)> read, std::optional<LogIndex> view_index = {},
-              ViewLease lease = ViewLease::kNone) const;
+              ViewLease lease = ViewLease::kNone, ReadPurpose purpose = ReadPurpose::kUse) const;
+  // Returns how many points have a value at the payload path `field`, if the shard is not loaded
+  // and its summary has that count. Opens nothing.
+  std::optional<uint64_t> SummarizedFieldCount(const std::string& field) const;
   // For ShardStats::searches_per_second.
   void CountSearches(size_t count) const { searches_.Add(count); }
 

@@ -137,6 +137,7 @@ ShardLoader::Current ShardLoader::current() const {
 }
 
 void ShardLoader::Touch(User user) {
+  if (user == User::kMonitoring && current_.has_indexes()) return;
   ++access_count_;
   usage_.accessed_at = environment_.runtime->Now();
   if (user != User::kClient) return;
@@ -316,6 +317,11 @@ std::optional<std::string> ShardLoader::DeclaredKey(const ShardDescriptor& descr
   return KeyOfIndexes(*declared, Schema(descriptor.vectors, descriptor.field_states));
 }
 
+PayloadSchema ShardLoader::DeclaredFields() const {
+  MutexLock lock(mutex_);
+  return declared_ != nullptr ? declared_->payload : PayloadSchema();
+}
+
 void ShardLoader::FindUnindexedChanges() {
   const Current now = current();
   if (now.has_indexes()) return;
@@ -324,8 +330,7 @@ void ShardLoader::FindUnindexedChanges() {
   const StoreState& state = view != nullptr ? view->state : summary.state;
   const ShardDescriptorPtr& descriptor =
       view != nullptr ? view->store->descriptor() : summary.descriptor;
-  if (state.totals.next_number != summary.state.totals.next_number ||
-      state.hash.point_count != summary.state.hash.point_count || descriptor == nullptr ||
+  if (!summary.HasSamePointsAs(state) || descriptor == nullptr ||
       DeclaredKey(*descriptor).value_or(summary.indexes_key) != summary.indexes_key) {
     MutexLock lock(mutex_);
     current_.has_changes = !current_.has_indexes();
@@ -364,6 +369,8 @@ StatusOr<bool> ShardLoader::Unload(std::vector<uint64_t> hash_quantiles) {
   summary->store = {store.disk_bytes, store.blob_bytes, store.blob_garbage_bytes};
   summary->indexes_key = loaded.has_indexes() ? DeclaredKey(*summary->descriptor).value_or("")
                                               : loaded.summary->indexes_key;
+  if (!loaded.has_indexes()) summary->field_counts = loaded.summary->field_counts;
+  AddFieldCounts(*loaded.state, DeclaredFields(), &summary->field_counts);
   summary->hash_quantiles = std::move(hash_quantiles);
   summary->recorded_hashes = loaded.state->RecordedHashes();
   if (HasWork(loaded)) return false;

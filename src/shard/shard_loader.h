@@ -35,7 +35,8 @@ class ShardLoader {
 
     bool has_indexes() const { return summary == nullptr; }
   };
-  enum class User : uint8_t { kClient, kBackground };
+  // Monitoring counts like background work, except that it never keeps the indexes in memory.
+  enum class User : uint8_t { kClient, kBackground, kMonitoring };
 
   // The arguments must outlive this object. Call Open first.
   ShardLoader(const ShardOptions* options, const ShardEnvironment* environment)
@@ -88,6 +89,7 @@ class ShardLoader {
   static bool HasWork(const Current& loaded);
   // Returns nullopt before the first call of Declare.
   std::optional<std::string> DeclaredKey(const ShardDescriptor& descriptor) const;
+  PayloadSchema DeclaredFields() const;
   void SetState(std::shared_ptr<ShardState>& state) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Touch(User user) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 

@@ -11,6 +11,7 @@
 #include "shard/read/shard_reader.h"
 #include "shard/recovery/compaction.h"
 #include "shard/shard_state.h"
+#include "shard/shard_summary.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {
@@ -102,6 +103,75 @@ TEST_F(UnloadingTest, DescribesItselfWithoutLoadingEvenAfterARestart) {
   }
   ExpectEqualToModel();
   EXPECT_EQ(residency(), Residency::kLoaded);
+}
+
+// Of 300 points, 100 have a value in "tag", and 50 in "text".
+class MonitoringTest : public UnloadingTest {
+ protected:
+  MonitoringTest() {
+    declared_.payload = {{"tag", {.type = PayloadType::kKeyword}},
+                         {"text", {.type = PayloadType::kText}}};
+  }
+  void SetUp() override {
+    Open();
+    Fill();
+    for (uint64_t id = 0; id < 150; ++id)
+      ASSERT_TRUE(
+          Write(SetPayload{{PointId(id)}, id < 100 ? R"({"tag":"a"})" : R"({"text":""})"}).ok());
+    Unload();
+  }
+  uint64_t Monitor(const std::string& field) const {
+    StatusOr<uint64_t> count;
+    const auto read = [&](ShardReader& reader) {
+      count = reader.Count(NonEmptyFieldFilter(field), {});
+      return count.status();
+    };
+    EXPECT_EQ(shard_->Read(read, {}, ViewLease::kNone, ReadPurpose::kMonitoring), OkStatus());
+    return count.value_or(0);
+  }
+};
+
+TEST_F(MonitoringTest, SummaryHasTheCountsOfIndexedFieldsUntilAWrite) {
+  for (int start = 0; start < 2; ++start, Open()) {
+    EXPECT_EQ(shard_->SummarizedFieldCount("tag"), 100u);
+    EXPECT_EQ(shard_->SummarizedFieldCount("text"), 50u);
+    EXPECT_EQ(shard_->SummarizedFieldCount("other"), std::nullopt);
+    EXPECT_EQ(residency(), Residency::kUnloaded);
+  }
+  used_bytes_ = kLimitBytes;  // The write cannot be followed by a load.
+  options_.large_index_bytes = 1;
+  Open();
+  ASSERT_TRUE(Write(SetPayload{{PointId(200)}, R"({"tag":"b"})"}).ok());
+  EXPECT_EQ(shard_->SummarizedFieldCount("tag"), std::nullopt);
+  EXPECT_EQ(Monitor("tag"), 101u);
+}
+
+TEST_F(MonitoringTest, SummaryWithoutCountsIsCompletedWithoutLoadingTheShard) {
+  const std::string path = shard_->Load(Residency::kStoreOpen).value()->path();
+  Unload();
+  ShardSummary summary = ReadSummary(path).value().summary;
+  summary.field_counts.clear();  // As version 2.0 wrote it.
+  ASSERT_EQ(SaveSummary(summary, path), OkStatus());
+  options_.large_index_bytes = 1;
+  Open();
+  EXPECT_EQ(shard_->SummarizedFieldCount("tag"), std::nullopt);
+  EXPECT_EQ(Monitor("tag"), 100u);
+  EXPECT_EQ(Monitor("text"), 50u);
+  EXPECT_EQ(residency(), Residency::kStoreOpen);
+  EXPECT_FALSE(shard_->usage().is_used);
+  Unload();
+  EXPECT_EQ(shard_->SummarizedFieldCount("tag"), 100u);
+  EXPECT_EQ(shard_->SummarizedFieldCount("text"), 50u);
+  EXPECT_TRUE(SearchUntilLoaded());
+  ExpectEqualToModel();
+}
+
+TEST_F(MonitoringTest, LoadedShardStaysIdle) {
+  ASSERT_TRUE(SearchUntilLoaded());
+  const ShardUsage before = shard_->usage();
+  EXPECT_EQ(Monitor("tag"), 100u);
+  EXPECT_EQ(shard_->usage().used_at, before.used_at);
+  EXPECT_EQ(shard_->usage().accessed_at, before.accessed_at);
 }
 
 TEST_F(UnloadingTest, ElectionsDoNotLoadItAndCountAsDurableOnlyOnceFlushed) {

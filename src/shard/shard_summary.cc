@@ -56,6 +56,8 @@ StatusOr<SavedSummary> DecodeSummary(std::string_view file, const std::string& p
   summary.store = {message.store_disk_bytes(), message.store_blob_bytes(),
                    message.store_blob_garbage_bytes()};
   summary.indexes_key = message.indexes_key();
+  for (const auto& field : message.field_counts())
+    summary.field_counts[field.path()] = field.count();
   summary.hash_quantiles.assign(message.hash_quantiles().begin(), message.hash_quantiles().end());
 
   VECTRON_ASSIGN_OR_RETURN(const std::string files, DescribeFiles(path));
@@ -88,6 +90,11 @@ Status SaveSummary(const ShardSummary& summary, const std::string& path) {
   message.set_store_blob_bytes(summary.store.blob_bytes);
   message.set_store_blob_garbage_bytes(summary.store.blob_garbage_bytes);
   message.set_indexes_key(summary.indexes_key);
+  for (const auto& [field, count] : summary.field_counts) {
+    internal::ShardSummary::FieldCount* entry = message.add_field_counts();
+    entry->set_path(field);
+    entry->set_count(count);
+  }
   for (const uint64_t hash : summary.hash_quantiles) message.add_hash_quantiles(hash);
   return WriteFileAtomically(path + kSummaryFile, WrapWithChecksum(kSummaryMagic, kSummaryFormat,
                                                                    message.SerializeAsString()));

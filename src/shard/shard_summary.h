@@ -7,6 +7,7 @@
 
 #include "base/error.h"
 #include "model/data_ops.h"
+#include "shard/read/field_counts.h"
 #include "shard/store/store.h"
 
 namespace vectron::shard {
@@ -16,6 +17,11 @@ struct ShardSummary {
   StateHash marker_hash() const {
     return recorded_hashes.empty() ? StateHash() : recorded_hashes.back();
   }
+  // Whether no point has been written or deleted between this summary and `later`.
+  bool HasSamePointsAs(const StoreState& later) const {
+    return later.totals.next_number == state.totals.next_number &&
+           later.hash.point_count == state.hash.point_count;
+  }
 
   ShardDescriptorPtr descriptor;  // Not null.
   StoreState state;               // Without `last_write` and the counts by vector field.
@@ -23,7 +29,8 @@ struct ShardSummary {
   LogIndex durable;
   ShardStats stats;  // `index_bytes` is what loading the indexes will take.
   storage::DatabaseStats store;
-  std::string indexes_key;  // See KeyOfIndexes. These indexes have all points.
+  std::string indexes_key;   // See KeyOfIndexes. These indexes have all points.
+  FieldCounts field_counts;  // Any field may be missing.
   std::vector<uint64_t> hash_quantiles;
   std::vector<StateHash> recorded_hashes;  // See ShardState::HashAt. Not saved.
 };

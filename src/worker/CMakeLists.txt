@@ -10,6 +10,7 @@ vectron_library(vectron_worker
     index_chooser.cc
     index_threads.cc
     membership_reconciler.cc
+    monitoring_reads.cc
     recall_monitor.cc
     recall_tuner.cc
     replica_directories.cc

@@ -25,6 +25,7 @@
 #include "shard/apply/command.h"
 #include "shard/read/shard_reader.h"
 #include "worker/expirer.h"
+#include "worker/monitoring_reads.h"
 
 namespace vectron::worker {
 namespace {
@@ -216,18 +217,6 @@ uint64_t QueueCostOf(const WriteOp& op, const Tenants& tenants) {
   });
   if (!is_blind) return WriteQueue::kCostMax;
   return (BytesOf(op) + CountIds(op) * kMemoryBytesPerWrittenPoint) / tenants.size();
-}
-
-bool IsCountOfAll(const cluster::CountRequest& request) {
-  return request.filter.empty() && !request.expired_by.has_value() && request.read.tenant.empty() &&
-         request.read.view_lease == ViewLease::kNone && !request.read.view_index.has_value();
-}
-
-// Needs no view, so collection info does not load an idle shard.
-StatusOr<cluster::CountResponse> CountAll(const shard::Shard& shard) {
-  VECTRON_RETURN_IF_ERROR(shard.CorruptionStatus());
-  const ShardStats stats = shard.Stats();
-  return cluster::CountResponse{.seen_index = stats.applied, .stats = stats};
 }
 
 // Sets Record::has_string_key in a read's response.
@@ -696,7 +685,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
       // Validation is deferred to here because it is too slow for a network thread.
       VECTRON_RETURN_IF_ERROR(MakeRetryableIfVectorsChanging(validate(at, r), at));
       if constexpr (std::is_same_v<Request, cluster::CountRequest>) {
-        if (IsCountOfAll(r)) return CountAll(*at.shard);
+        if (auto count = CountFromSummary(r, *at.shard)) return *std::move(count);
       }
       Response response;
       const auto read = [&](shard::ShardReader& reader) -> Status {
@@ -705,7 +694,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
         return at.collection->is_multitenant ? MarkStringKeys(reader, &response) : OkStatus();
       };
       VECTRON_RETURN_IF_ERROR(MakeRetryableIfVectorsChanging(
-          at.shard->Read(read, r.read.view_index, r.read.view_lease), at));
+          at.shard->Read(read, r.read.view_index, r.read.view_lease, PurposeOf(r)), at));
       return response;
     });
   };

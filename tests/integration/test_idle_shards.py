@@ -1,6 +1,10 @@
 """Idle shards leave memory when it is needed, and return on first use (ADR 91)."""
 
+import re
+
 import numpy as np
+from access import API_KEY, Caller, scoped_jwt
+from qdrant_client import QdrantClient
 
 from vectron_tools.polling import wait_until
 from vectron_tools.vectron_process import SMALL_THRESHOLDS
@@ -40,6 +44,63 @@ def test_node_starts_without_loading_and_loads_only_what_is_searched(server):
 
     assert nearest(server, "b", vectors[7]) == 7
     wait_until(lambda: server.metric("vectron_index_bytes") > 0 and server.metric(UNLOADED) == 2)
+
+
+def store_files(server):
+    """Opening a store changes them."""
+    return set(server.data_dir.glob("shards/*/*/store/*"))
+
+
+def test_monitoring_does_not_open_an_unloaded_shard(server):
+    path = "/collections/docs"
+    create(server, "docs", np.random.default_rng(1).standard_normal((50, 8)), shard_number=2)
+    for name, kind, point_count in [("tag", "keyword", 30), ("body", "text", 20)]:
+        body = {"payload": {name: "word"}, "points": list(range(point_count))}
+        server.call("POST", f"{path}/points/payload", body)
+        server.call("PUT", f"{path}/index?wait=true", {"field_name": name, "field_schema": kind})
+    server.restart()
+    wait_until(lambda: server.metric(UNLOADED) == 2)
+    files = store_files(server)
+
+    for prefer_grpc in (False, True):
+        client = QdrantClient(server.http_url, grpc_port=server.grpc_port, prefer_grpc=prefer_grpc)
+        schema = client.get_collection("docs").payload_schema
+        assert {name: index.points for name, index in schema.items()} == {"tag": 30, "body": 20}
+        client.close()
+    urls = ["/collections", "/aliases", "/cluster", "/cluster/status", "/telemetry", "/metrics"]
+    urls += ["/healthz", "/readyz", f"{path}/cluster", f"{path}/exists", f"{path}/shards"]
+    for url in urls:
+        assert server.http("GET", url)[0] == 200, url
+    for command in ("status", "shards", "collections"):
+        server.admin(command)
+    assert store_files(server) == files
+
+    server.call("POST", f"{path}/points/delete", {"points": [0, 25]})
+    schema = server.call("GET", path)["payload_schema"]
+    assert {name: index["points"] for name, index in schema.items()} == {"tag": 28, "body": 19}
+
+
+def test_monitoring_of_tenants_is_not_a_use(make_server):
+    server = make_server(env={"VECTRON_API_KEY": API_KEY}).start()
+    manager, path = Caller(server, API_KEY), "/collections/shared"
+    settings = {"vectors": {"size": 2, "distance": "Dot"}, "sharding_method": "custom"}
+    manager.result("PUT", path, settings)
+    manager.result("PUT", f"{path}/index?wait=true", {"field_name": "n", "field_schema": "integer"})
+    points = [{"id": i, "vector": [i, 1], "payload": {"n": i} if i else {}} for i in range(3)]
+    for name in ("a", "b"):
+        manager.result("PUT", f"{path}/points", {"points": points, "shard_key": name})
+
+    def metric(name):
+        return float(re.search(rf"(?m)^{name} (\S+)", manager.send("GET", "/metrics")[1])[1])
+
+    server.restart()
+    wait_until(lambda: metric(UNLOADED) == 1)
+    info = Caller(server, scoped_jwt("r", "shared", tenant="a")).result("GET", path)
+    assert (info["points_count"], info["payload_schema"]["n"]["points"]) == (3, 2)
+    for url in ("tenants", "tenants/a", "shards", "id-sets?shard_key=a"):
+        manager.result("GET", f"{path}/{url}")
+    # With so much free memory, a shard that had been used would stay.
+    wait_until(lambda: metric("vectron_worker_shard_unloads_total") > 0)
 
 
 def test_node_holds_more_than_its_memory(make_server):

@@ -19,6 +19,7 @@ StatusOr<const index::Postings*> ReadContext::FindOrRequest(const IndexDefinitio
                                                             std::string_view tenant,
                                                             uint64_t scan_count) {
   if (const index::Postings* const postings = Find(definition)) return postings;
+  if (waiting_ == Waiting::kNever) return nullptr;
   const IndexPtr index = state_.indexes.Request(definition, tenant);
   if (index == nullptr) return nullptr;
   has_missed_index_ = true;

@@ -22,6 +22,7 @@ class ReadContext {
   enum class Waiting : uint8_t {
     kIfCheaper,   // Wait for an index if reading the payloads instead would take as long.
     kIfRequired,  // Wait only for the index that a search ranks by.
+    kNever,       // Like kIfRequired, and a filter has no missing index built.
   };
   // `state` must outlive this object.
   ReadContext(ShardState* state, ReadViewPtr view, Waiting waiting)
