@@ -22,7 +22,7 @@ namespace vectron::shard {
 // snapshot, never from the current cluster map.
 //
 // The index settings of the vector fields describe the indexes that the local replica has built
-// (see IndexRebuilder). They are the only part that can differ between replicas.
+// (see IndexSet). They are the only part that can differ between replicas.
 struct ShardDescriptor {
   std::vector<VectorConfig> vectors;  // A field's position is its field number in storage keys.
   HashRange range;                    // Range of point id hashes.
