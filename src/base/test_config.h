@@ -21,7 +21,7 @@ struct TestConfig {
   uint64_t bulk_cell_size_min;              // index/hnsw/bulk/candidate_search.cc
   uint64_t train_count_min;                 // index/hnsw/code_store.cc
   uint64_t ivf_list_size_max;               // index::IvfContext
-  uint64_t ivf_buffer_bytes;                // shard/index/ivf_index.cc
+  uint64_t ivf_buffer_bytes;                // index/ivf/ivf_index.cc
 
   std::chrono::milliseconds checkpoint_interval;  // shard::ShardOptions
   uint64_t checkpoint_changed_min;                // shard::ShardOptions

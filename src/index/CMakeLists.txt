@@ -1,5 +1,6 @@
 vectron_library(vectron_index
   SOURCES
+    common/checkpoint_policy.cc
     common/components.cc
     common/dot_product_scale.cc
     common/example_search.cc
@@ -12,6 +13,8 @@ vectron_library(vectron_index
     common/rabitq_quantizer.cc
     common/random_rotation.cc
     common/rate_limited_file.cc
+    common/slot_map.cc
+    factory.cc
     hnsw/bulk/bulk_builder.cc
     hnsw/bulk/candidate_search.cc
     hnsw/bulk/distance_matrix.cc
@@ -33,6 +36,7 @@ vectron_library(vectron_index
     hnsw/graph/neighbor_selector.cc
     hnsw/graph/remaining_candidates.cc
     hnsw/hnsw.cc
+    hnsw/hnsw_index.cc
     hnsw/index_core.cc
     hnsw/memory/epoch.cc
     hnsw/memory/slab.cc
@@ -47,8 +51,10 @@ vectron_library(vectron_index
     hnsw/unindexed_queue.cc
     hnsw/vector_space.cc
     hnsw/vector_store.cc
+    index.cc
     ivf/ivf_codes.cc
     ivf/ivf_files.cc
+    ivf/ivf_index.cc
     ivf/ivf_search.cc
     ivf/ivf_tree.cc
     ivf/ivf_updater.cc
@@ -60,10 +66,13 @@ vectron_library(vectron_index
     postings/max_score.cc
     postings/posting_list.cc
     postings/postings.cc
+    postings/postings_index.cc
+    postings/postings_reader.cc
     postings/segment.cc
     postings/segment_builder.cc
     postings/sparse_vector.cc
-  DEPS vectron_model roaring::roaring)
+    postings/terms.cc
+  DEPS vectron_model vectron_proto_internal roaring::roaring)
 
 # The index has loops that only -O3 vectorizes and unrolls.
 target_compile_options(vectron_index PRIVATE $<$<CONFIG:Release>:-O3>)
@@ -86,6 +95,7 @@ endif()
 vectron_test(index_test
   OPTIMIZED
   SOURCES
+    common/checkpoint_policy_test.cc
     common/quantizer_test.cc
     common/rabitq_quantizer_test.cc
     hnsw/bulk/bulk_builder_test.cc

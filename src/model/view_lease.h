@@ -9,7 +9,7 @@
 // *read view*, and its name is the log index that it reflects.
 //
 // 1. Each call asks for a lease. The replica then *pins* the view that it has read: it keeps the
-//    view until the lease ends (shard/read/pinned_views.h).
+//    view until the lease ends (shard/state/pinned_views.h).
 // 2. Later calls go to that replica, and name the view (gateway/shard_views.h).
 // 3. A replica that has not pinned the view, and is no longer at its index, returns ViewLostError.
 //

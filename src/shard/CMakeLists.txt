@@ -1,6 +1,5 @@
 vectron_library(vectron_shard
   SOURCES
-    apply/applier.cc
     apply/change_feed.cc
     apply/command.cc
     apply/scan_bytes.cc
@@ -8,46 +7,42 @@ vectron_library(vectron_shard
     apply/write_stage.cc
     background_runner.cc
     index/batch_wait_policy.cc
-    index/checkpoint_policy.cc
-    index/dense_index.cc
-    index/index.cc
-    index/index_choice.cc
     index/index_definition.cc
     index/index_directory.cc
     index/index_set.cc
-    index/index_stats.cc
-    index/indexer.cc
-    index/ivf_index.cc
-    index/postings_index.cc
-    index/recovery_memory_reservation.cc
-    index/slot_map.cc
+    index/stored_point_reader.cc
     index/stored_vectors.cc
-    index/terms.cc
-    index/vector_field_index.cc
-    read/expiry_scan.cc
+    maintenance/backup_export.cc
+    maintenance/compaction.cc
+    maintenance/expiry_scan.cc
+    maintenance/feed_reader.cc
+    maintenance/verification.cc
     read/facet_counter.cc
     read/field_counts.cc
     read/filter_evaluator.cc
-    read/id_set_cache.cc
-    read/pinned_views.cc
     read/point_order.cc
     read/read_context.cc
-    read/read_view.cc
     read/shard_reader.cc
     read/term_counts.cc
     read/value_lookup.cc
     read/vector_search.cc
-    recovery/compaction.cc
-    recovery/integrity.cc
     recovery/salvage.cc
     recovery/snapshot.cc
     recovery/snapshot_store.cc
     recovery/state_directory.cc
-    recovery/upgrade.cc
     shard.cc
     shard_loader.cc
-    shard_state.cc
     shard_summary.cc
+    state/applier.cc
+    state/id_set_cache.cc
+    state/index_choice.cc
+    state/index_stats.cc
+    state/indexer.cc
+    state/pinned_views.cc
+    state/read_view.cc
+    state/scrub.cc
+    state/shard_state.cc
+    state/upgrade.cc
     store/id_set_store.cc
     store/point_numbers.cc
     store/record.cc
@@ -66,18 +61,15 @@ vectron_test(shard_test
     apply/write_budget_test.cc
     apply/write_stage_test.cc
     index/batch_wait_policy_test.cc
-    index/checkpoint_policy_test.cc
     index/ivf_index_test.cc
     index/stored_indexes_test.cc
     index/vector_change_test.cc
-    index/vector_field_index_test.cc
-    index/hnsw/vectors_on_disk_test.cc
+    index/vectors_on_disk_test.cc
+    maintenance/compaction_test.cc
     read/field_values_test.cc
     read/filter_test.cc
     read/id_set_test.cc
-    read/pinned_views_test.cc
     read/sparse_test.cc
-    recovery/compaction_test.cc
     recovery/recovery_test.cc
     recovery/snapshot_store_test.cc
     shard_concurrency_test.cc
@@ -85,6 +77,7 @@ vectron_test(shard_test
     shard_memory_test.cc
     shard_replica_test.cc
     shard_test.cc
+    state/pinned_views_test.cc
     testing/shard_fixture.cc
   DEPS vectron_shard vectron_proto_internal vectron_storage_testing
   TIMEOUT 300)

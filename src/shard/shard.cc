@@ -14,15 +14,14 @@
 #include "base/logging.h"
 #include "base/retry_window.h"
 #include "model/resharding.h"
-#include "shard/apply/applier.h"
-#include "shard/index/dense_index.h"
-#include "shard/index/index_choice.h"
-#include "shard/index/index_stats.h"
-#include "shard/index/indexer.h"
 #include "shard/read/shard_reader.h"
 #include "shard/recovery/snapshot.h"
 #include "shard/shard_loader.h"
-#include "shard/shard_state.h"
+#include "shard/state/applier.h"
+#include "shard/state/index_choice.h"
+#include "shard/state/index_stats.h"
+#include "shard/state/indexer.h"
+#include "shard/state/shard_state.h"
 #include "shard/store/tenant_table.h"
 #include "storage/files.h"
 
@@ -92,9 +91,9 @@ bool DiffersByMoreThan(uint64_t count, uint64_t before, uint64_t divisor) {
   return std::max(count, before) - std::min(count, before) > before / divisor;
 }
 
-bool HasUpkeep(const ReadView& view) {
+bool NeedsMaintenance(const ReadView& view) {
   return std::any_of(view.indexes.begin(), view.indexes.end(),
-                     [](const ReadView::Entry& entry) { return entry.index->HasUpkeep(); });
+                     [](const ReadView::Entry& entry) { return entry.index->NeedsMaintenance(); });
 }
 
 }  // namespace
@@ -211,10 +210,7 @@ ShardUsage Shard::usage() const {
   if (!now.has_indexes()) return usage;
   const ReadViewPtr view = now.state->view();
   for (const ReadView::Entry* entry : view->fields)
-    usage.has_vectors_in_memory &= entry == nullptr || entry->ivf == nullptr;
-  ForEachServingDenseIndex(*view, [&](const DenseIndex& index) {
-    usage.has_vectors_in_memory &= index.vectors().HasVectorsInMemory();
-  });
+    usage.has_vectors_in_memory &= entry == nullptr || !entry->reader->ReadsVectorsFromDisk();
   return usage;
 }
 
@@ -277,7 +273,7 @@ StatusOr<std::vector<consensus::ApplyResult>> Shard::Apply(
   const ReadViewPtr view = current.view();
   if (view->state.last_write != last_write) loader_->MarkUsed();
   if (current.filled_at() != filled_at) flushes_.Start();
-  if (HasUpkeep(*view)) indexer_.Start();
+  if (NeedsMaintenance(*view)) indexer_.Start();
   if (!now.has_indexes()) {
     loader_->FindUnindexedChanges();
     StartIndexing();
@@ -291,8 +287,8 @@ void Shard::ReclaimMemory() {
   const auto is_short = [this] {
     const ReadViewPtr view = loaded_state()->view();
     bool has_deleted = false;
-    ForEachDenseIndex(*view,
-                      [&](DenseIndex& index) { has_deleted |= index.HasManyDeletedVectors(); });
+    for (const ReadView::Entry& entry : view->indexes)
+      has_deleted |= entry.index->Stats().has_many_deleted;
     return has_deleted && environment_.memory->Pressure() == MemoryPressure::kCritical;
   };
   if (environment_.memory == nullptr || !is_short()) return;
@@ -369,7 +365,7 @@ void Shard::UnloadDenseIndexes(ShardState& state) const {
     MutexLock lock(state.apply_mutex);
     const IndexSet::Members members = state.indexes.members();
     for (const IndexSet::Member& member : *members) {
-      if (!member.index->is_graph() && !member.index->is_ivf()) continue;
+      if (!member.index->definition().has_field()) continue;
       unloaded.push_back(member.index);
       state.indexes.Replace(member.index, OkStatus());
     }
@@ -515,12 +511,15 @@ IndexingBacklog Shard::backlog() const {
   IndexingBacklog backlog;
   const std::shared_ptr<ShardState> current = loaded_state();
   if (current == nullptr) return backlog;
-  ForEachServingDenseIndex(*current->view(), [&](const DenseIndex& index) {
-    const uint64_t count = index.vectors().Stats().unindexed_vector_count;
-    const auto count_max = static_cast<double>(UnindexedCountMax(index.config(), options_));
+  const ReadViewPtr view = current->view();
+  for (const ReadView::Entry* entry : view->fields) {
+    if (entry == nullptr || !entry->index->definition().has_field()) continue;
+    const uint64_t count = entry->index->Stats().unindexed_count;
+    const uint64_t count_max = UnindexedCountMax(entry->index->settings(), options_);
     backlog = {std::max(backlog.vector_count, count),
-               std::max(backlog.scan_fraction, static_cast<double>(count) / count_max)};
-  });
+               std::max(backlog.scan_fraction,
+                        static_cast<double>(count) / static_cast<double>(count_max))};
+  }
   return backlog;
 }
 
@@ -531,8 +530,7 @@ bool Shard::DoIndexWork(size_t count_max) {
   const IndexSet::Members members = current->indexes.members();
   bool made_progress = false;
   for (const IndexSet::Member& member : *members) {
-    if (member.index->is_current && member.index->is_graph())
-      made_progress |= static_cast<DenseIndex&>(*member.index).DoBackgroundWork(count_max);
+    if (member.index->is_current) made_progress |= member.index->Optimize(count_max);
   }
   return made_progress;
 }
@@ -569,10 +567,11 @@ void Shard::Tick() {
   // Any write may have left a segment with many dead numbers.
   const bool has_writes =
       std::exchange(merged_as_of_, view->state.last_write) != view->state.last_write;
-  if (has_writes || HasUpkeep(*view) || HasWorkForIndexer(*current)) indexer_.Start();
+  if (has_writes || NeedsMaintenance(*view) || HasWorkForIndexer(*current)) indexer_.Start();
 
   bool is_due = false;
-  ForEachDenseIndex(*view, [&](DenseIndex& index) { is_due |= index.IsSaveDue(SaveRule::kIfDue); });
+  for (const ReadView::Entry& entry : view->indexes)
+    is_due |= entry.index->definition().has_field() && entry.index->IsSaveDue(SaveRule::kIfDue);
   if (now >= next_save_at_) {
     next_save_at_ = now + std::min(kSavePeriod, options_.checkpoint_interval);
     is_due |= current->indexes.IsSaveDue();

@@ -22,10 +22,10 @@
 #include "shard/index/batch_wait_policy.h"
 #include "shard/index/declared_indexes.h"
 #include "shard/rate_meter.h"
-#include "shard/recovery/integrity.h"
 #include "shard/recovery/state_directory.h"
 #include "shard/residency.h"
 #include "shard/shard_options.h"
+#include "shard/state/scrub.h"
 #include "storage/database.h"
 
 namespace vectron::shard {

@@ -10,10 +10,10 @@
 #include "base/budget.h"
 #include "base/coverage_mark.h"
 #include "base/logging.h"
-#include "shard/index/dense_index.h"
-#include "shard/index/index_choice.h"
-#include "shard/index/index_stats.h"
-#include "shard/index/indexer.h"
+#include "index/factory.h"
+#include "shard/state/index_choice.h"
+#include "shard/state/index_stats.h"
+#include "shard/state/indexer.h"
 #include "storage/file_scrub.h"
 
 namespace vectron::shard {
@@ -262,7 +262,8 @@ Status ShardLoader::ReserveAndLoad(const Current& loaded) {
       state.view()->state.hash.point_count < loaded.summary->state.hash.point_count / 8 * 7) {
     const IndexSet::Members members = state.indexes.members();
     for (const IndexSet::Member& member : *members) {
-      if (member.index->is_graph()) static_cast<DenseIndex&>(*member.index).StartOverUnlessLoaded();
+      if (index::SurvivesRenumbering(member.index->definition()) && !member.index->is_current)
+        state.indexes.Rebuild(member.index);
     }
     bytes = IndexBytesOf(state);
   }

@@ -14,8 +14,8 @@
 #include "shard/index/declared_indexes.h"
 #include "shard/residency.h"
 #include "shard/shard_options.h"
-#include "shard/shard_state.h"
 #include "shard/shard_summary.h"
+#include "shard/state/shard_state.h"
 
 namespace vectron::shard {
 

@@ -8,10 +8,10 @@
 #include "base/testing/eventually.h"
 #include "base/testing/manual_runtime.h"
 #include "shard/apply/command.h"
+#include "shard/maintenance/compaction.h"
 #include "shard/read/shard_reader.h"
-#include "shard/recovery/compaction.h"
-#include "shard/shard_state.h"
 #include "shard/shard_summary.h"
+#include "shard/state/shard_state.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {

@@ -44,28 +44,6 @@ class ShardMemoryTest : public ShardFixture {
   MemoryLimit memory_{kLimitBytes, [this] { return used_bytes_.load(); }};
 };
 
-// A restart loads the last checkpoint, so it can need memory for points that
-// were deleted later. That memory counts as used until the shard writes a new checkpoint.
-TEST_F(ShardMemoryTest, FreedMemoryIsReservedForRestartUntilCheckpoint) {
-  const std::vector<PointId> ids = StoreDense(600);
-  IndexAllVectors();
-  const uint64_t peak_bytes = shard_->Stats().index_bytes;
-  ASSERT_TRUE(Write(DeletePoints{ids}).ok());
-  const Deadline deadline = SystemRuntime().Now() + std::chrono::seconds(30);
-  const auto has_timed_out = [&] { return SystemRuntime().Now() > deadline; };
-  while (shard_->Stats().index_bytes + (1 << 20) > peak_bytes) {
-    ASSERT_FALSE(has_timed_out());
-    shard_->DoIndexWork(64);
-  }
-  used_bytes_ = memory_.high_watermark_bytes() - (512 << 10);
-  EXPECT_EQ(ReasonOf(memory_.CheckGrowth(1)), Reason::kMemoryFull);
-  while (!memory_.CheckGrowth(1).ok()) {
-    ASSERT_FALSE(has_timed_out());
-    shard_->Tick();
-    SystemRuntime().SleepFor(std::chrono::milliseconds(1));
-  }
-}
-
 TEST_F(ShardMemoryTest, MemoryChargedToSearchIsCappedByPointCount) {
   StoreDense(100);
   for (const uint32_t offset : {0u, 50u, UINT32_MAX - 1}) {

@@ -118,7 +118,7 @@ struct ShardEnvironment {
   ThreadPool* loads = nullptr;
   // Unloads idle shards if memory is short, or would be with this many more bytes. May be null.
   std::function<void(uint64_t bytes)> make_room = nullptr;
-  std::shared_ptr<PageCache> ivf_pages = nullptr;  // For the lists of IVF indexes. May be null.
+  std::shared_ptr<PageCache> elastic_pages = nullptr;  // See index::IndexContext.
 };
 
 }  // namespace vectron::shard

@@ -1,8 +1,8 @@
 #include <gtest/gtest.h>
 
 #include "base/random.h"
-#include "shard/apply/applier.h"
 #include "shard/apply/command.h"
+#include "shard/state/applier.h"
 #include "shard/testing/shard_fixture.h"
 
 // Tests that the replicas of a shard reach the same state regardless of when they join its Raft

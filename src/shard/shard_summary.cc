@@ -9,7 +9,7 @@
 
 #include "base/atomic_file.h"
 #include "base/logging.h"
-#include "shard/shard_state.h"
+#include "shard/state/shard_state.h"
 #include "storage/files.h"
 #include "vectron/internal/shard_summary.pb.h"
 

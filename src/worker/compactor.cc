@@ -10,7 +10,7 @@
 #include "base/logging.h"
 #include "base/responder.h"
 #include "base/thread.h"
-#include "shard/recovery/compaction.h"
+#include "shard/maintenance/compaction.h"
 
 namespace vectron::worker {
 namespace {

@@ -10,7 +10,7 @@
 #include "base/runtime.h"
 #include "cluster/worker_api.h"
 #include "consensus/host.h"
-#include "shard/read/expiry_scan.h"
+#include "shard/maintenance/expiry_scan.h"
 #include "worker/cluster_time.h"
 #include "worker/log_ages.h"
 #include "worker/shard_table.h"

@@ -13,7 +13,7 @@
 #include "base/responder.h"
 #include "base/retry_window.h"
 #include "base/sha256.h"
-#include "shard/recovery/snapshot.h"
+#include "shard/maintenance/backup_export.h"
 #include "shard/recovery/snapshot_store.h"
 #include "storage/file.h"
 #include "storage/files.h"

@@ -20,10 +20,11 @@
 #include "model/validation.h"
 #include "model/vector_values.h"
 #include "model/write_op.h"
-#include "shard/apply/applier.h"
 #include "shard/apply/change_feed.h"
 #include "shard/apply/command.h"
+#include "shard/maintenance/verification.h"
 #include "shard/read/shard_reader.h"
+#include "shard/state/applier.h"
 #include "worker/expirer.h"
 #include "worker/monitoring_reads.h"
 

@@ -9,6 +9,7 @@
 #include "model/resharding.h"
 #include "model/write_codec.h"
 #include "shard/apply/command.h"
+#include "shard/maintenance/feed_reader.h"
 
 namespace vectron::worker {
 namespace {

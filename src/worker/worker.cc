@@ -126,7 +126,7 @@ class WorkerImpl final : public Worker {
   const std::shared_ptr<storage::SharedResources> resources_;
   const std::shared_ptr<shard::PageCache> pages_ =
       std::make_shared<shard::PageCache>(options_.page_cache_bytes);
-  const std::shared_ptr<shard::PageCache> ivf_pages_ = std::make_shared<shard::PageCache>(
+  const std::shared_ptr<shard::PageCache> elastic_pages_ = std::make_shared<shard::PageCache>(
       environment_.cache_budget != nullptr ? SIZE_MAX : options_.page_cache_bytes,
       environment_.cache_budget);
   ShardTable table_;
@@ -228,7 +228,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
           &table_,
           {environment.runtime, resources_, &background_, &foreground_, environment.memory, pages_,
            environment.cache_budget, &loads_,
-           [this](uint64_t bytes) { unloader_->MakeRoom(bytes); }, ivf_pages_},
+           [this](uint64_t bytes) { unloader_->MakeRoom(bytes); }, elastic_pages_},
           [this] { return admission_->CheckDiskSpace(DiskSpaceUse::kAddData); },
           environment.save_map});
   link_ = std::make_shared<ClusterLink>(

@@ -97,16 +97,16 @@ BUGS = {
         ),
     ],
     "keep_old_vector_in_index": [
-        Edit("shard/index/dense_index.cc", "point.vectors == nullptr", "(BUG || OLD)"),
+        Edit("index/slot_index.h", "change == Change::kUnchanged", "(BUG || OLD)"),
     ],
     "adopt_slot_of_other_vector": [
-        Edit("shard/index/dense_index.cc", "(after - 1)->first == fingerprint", "(BUG || OLD)"),
+        Edit("index/slot_index.h", "(after - 1)->first == fingerprint", "(BUG || OLD)"),
     ],
     "match_dead_postings": [
         Edit("shard/read/filter_evaluator.cc", ": candidates & found)", ": BUG ? found OLD"),
     ],
     "resume_postings_too_late": [
-        Edit("shard/index/postings_index.cc", "saved.cursor = segment->end()", "OLD + BUG"),
+        Edit("index/postings/postings_index.cc", "saved.cursor = segment->end()", "OLD + BUG"),
     ],
     "apply_depends_on_clock": [
         Edit(

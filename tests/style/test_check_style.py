@@ -25,7 +25,7 @@ def write(root, name, text):
 
 def test_allowed_includes_pass(tmp_path):
     write(tmp_path, "gateway/a.cc", '#include "base/error.h"\n#include "cluster/worker_api.h"\n')
-    write(tmp_path, "shard/b.h", '#pragma once\n#include "consensus/state_machine.h"\n')
+    write(tmp_path, "shard/store/b.h", '#pragma once\n#include "consensus/state_machine.h"\n')
     result = run(tmp_path)
     assert result.returncode == 0, result.stdout
 
@@ -88,3 +88,16 @@ def test_std_clocks_std_threads_and_missing_pragma_once_are_reported(tmp_path):
     output = run(tmp_path).stdout
     for expected in ["src/index/a.cc:1", "src/worker/b.cc:1", "src/net/d.h: no #pragma once"]:
         assert expected in output
+
+
+def test_the_folders_of_a_shard_and_the_kinds_of_index_are_layers(tmp_path):
+    write(tmp_path, "shard/store/a.cc", '#include "shard/apply/command.h"\n')
+    write(tmp_path, "shard/read/b.cc", '#include "shard/shard.h"\n#include "shard/store/a.h"\n')
+    write(tmp_path, "shard/other/c.cc", "")
+    write(tmp_path, "index/ivf/d.cc", '#include "index/hnsw/hnsw.h"\n#include "index/ivf/e.h"\n')
+    assert run(tmp_path).stdout.splitlines()[:-1] == [
+        "src/index/ivf/d.cc:1: index/ivf must not include index/hnsw/hnsw.h",
+        "src/shard/other/c.cc: other is not listed in LAYERS",
+        "src/shard/read/b.cc:1: shard/read must not include shard/shard.h",
+        "src/shard/store/a.cc:1: shard/store must not include shard/apply/command.h",
+    ]

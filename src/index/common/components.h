@@ -12,6 +12,8 @@
 
 namespace vectron::index {
 
+constexpr size_t RoundUp(size_t value, size_t unit) { return (value + unit - 1) / unit * unit; }
+
 constexpr size_t ComponentBytes(Datatype type) {
   return type == Datatype::kUint8 ? 1 : type == Datatype::kFloat16 ? 2 : 4;
 }

@@ -6,8 +6,8 @@
 #include <cstring>
 
 #include "base/check.h"
+#include "index/common/components.h"
 #include "index/common/search_options.h"
-#include "index/hnsw/memory/slab.h"
 
 namespace vectron::index {
 namespace {

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "base/check.h"
-#include "index/hnsw/memory/slab.h"
+#include "index/common/components.h"
 
 namespace vectron::index {
 namespace {

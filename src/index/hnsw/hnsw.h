@@ -38,6 +38,8 @@ class VectorRestorer;
 // one) sees at least one of the two slots.
 class Hnsw {
  public:
+  static constexpr bool kAllowsLabelInFilter = true;  // See Label.
+
   // Returns INVALID_ARGUMENT if an option is out of range.
   static StatusOr<std::unique_ptr<Hnsw>> Create(const HnswOptions& options);
 

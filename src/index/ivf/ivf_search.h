@@ -24,7 +24,6 @@ struct IvfState {
   std::shared_ptr<const IvfTree> tree;
   std::vector<std::shared_ptr<const IvfBatch>> batches;  // Oldest first.
 };
-using IvfStatePtr = std::shared_ptr<const IvfState>;
 
 // The points that a search may return. The index must have those of them that have a vector.
 struct IvfScope {

@@ -48,6 +48,8 @@ struct MultivectorSetOptions {
 // (one per 1,024 documents), or the pointer to a cached document.
 class MultivectorSet final : public CacheBudget::Cache {
  public:
+  static constexpr bool kAllowsLabelInFilter = false;  // See Label.
+
   explicit MultivectorSet(const MultivectorSetOptions& options);
   ~MultivectorSet();
 

@@ -74,8 +74,6 @@ class Postings {
   std::vector<SegmentPtr> segments_;
 };
 
-using PostingsPtr = std::shared_ptr<const Postings>;
-
 // Counts the postings of terms that belong to a set of numbers. Not thread-safe.
 class PostingCounter {
  public:

@@ -16,8 +16,6 @@
 
 namespace vectron::shard {
 
-class Shard;
-
 // Adds a source's changes to a write batch, and counts them in the state that is written with it.
 // All replicas record the same changes under the same numbers, so any of them can continue a feed.
 // Does nothing while the shard has no handover.
@@ -39,13 +37,6 @@ class ChangeRecorder {
   internal::ReshardingState& state_;
   storage::WriteBatch& batch_;
 };
-
-// Reads the batch that follows `from` in the feed to the target whose hashes are `range`. Leaves
-// `to` unset if there is nothing to send yet. Reads up to a few megabytes. Errors:
-// - STALE_EPOCH if the store does not have the changes that `from` refers to.
-// - INVALID_ARGUMENT if the targets would lose the vectors of an orphaned field.
-// - Those of reading the store.
-Status ReadFeedBatch(const Shard& shard, const HashRange& range, internal::FeedBatch* batch);
 
 // The part of a target's response that follows from its state.
 StatusOr<internal::FeedProgress> FeedProgressOf(const internal::ReshardingState& state,

@@ -8,6 +8,7 @@
 #include "model/resharding.h"
 #include "model/write_codec.h"
 #include "shard/apply/command.h"
+#include "shard/maintenance/feed_reader.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {

@@ -11,19 +11,12 @@
 #include "model/fence.h"
 #include "model/limits.h"
 #include "shard/store/shard_descriptor.h"
+#include "shard/store/usage_rule.h"
 #include "vectron/internal/shard.pb.h"
 
 // Encoding of a shard's Raft log entries and their results (vectron/internal/shard.proto).
 
 namespace vectron::shard {
-
-// How a tenant's size is counted. A write with kExact converts the entries of its tenants for good.
-enum class UsageRule : uint8_t {
-  // Cluster version 1: an id in a set has 32 bytes and a vector's component 4, and the vectors of a
-  // removed field count until their point is written again.
-  kEstimate,
-  kExact,
-};
 
 // Parameters stored in a log entry alongside the write, so that all replicas apply it identically.
 struct CommandHeader {

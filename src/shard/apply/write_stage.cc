@@ -64,6 +64,11 @@ class ConditionIdSets final : public IdSetLookup {
   mutable Status failure_;
 };
 
+consensus::ApplyResult ResultOf(const StatusOr<uint64_t>& changed_count) {
+  if (!changed_count.ok()) return changed_count.status();
+  return EncodeWriteResult(*changed_count);
+}
+
 }  // namespace
 
 WriteStage::WriteStage(const Store& store, const StoreState& state)
@@ -678,8 +683,10 @@ Status WriteStage::StageIdSet(LogIndex index, ChangeIdSet* op, Result* result) {
   const std::string tenant(TenantOfName(op->name));
   const UsageRule rule = tenant.empty() ? UsageRule::kEstimate : tenants_.at(tenant).rule;
   int64_t added_bytes = 0;
+  StatusOr<uint64_t> changed_count;
   VECTRON_RETURN_IF_ERROR(StageIdSetChange(store_.database(), index, op, scope_, &batch_,
-                                           &state_.hash, rule, &added_bytes, result));
+                                           &state_.hash, rule, &added_bytes, &changed_count));
+  *result = ResultOf(changed_count);
   changes_.RecordIdSet(index, *op);
   ChangeIdSet& change = id_set_changes_.emplace_back(ChangeIdSet{op->name, op->kind});
   if (op->kind == ChangeIdSet::Kind::kAdd || op->kind == ChangeIdSet::Kind::kRemove)
@@ -695,8 +702,12 @@ Status WriteStage::StageKeyMarker(LogIndex index, ChangeIdSet* op, Result* resul
   const auto stage = [&](ChangeIdSet* change) {
     int64_t ignored_bytes = 0;
     changes_.RecordIdSet(index, *change);
-    return StageIdSetChange(store_.database(), index, change, scope_, &batch_, &state_.hash,
-                            UsageRule::kEstimate, &ignored_bytes, result);
+    StatusOr<uint64_t> changed_count;
+    const Status staged =
+        StageIdSetChange(store_.database(), index, change, scope_, &batch_, &state_.hash,
+                         UsageRule::kEstimate, &ignored_bytes, &changed_count);
+    *result = ResultOf(changed_count);
+    return staged;
   };
   const std::string tenant(TenantOfName(op->name));
   const KeyState state = KeyStateOfMarker(op->name);

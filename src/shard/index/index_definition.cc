@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "index/factory.h"
 #include "model/payload/index_message.h"
 #include "model/vector_config_codec.h"
 
@@ -31,7 +32,7 @@ IndexDefinition FieldIndex(const Schema& schema, size_t field_number,
                            const VectorConfig* settings) {
   const VectorConfig& config = schema.vector(field_number);
   IndexDefinition definition;
-  definition.set_kind(config.is_sparse() ? IndexDefinition::SPARSE : IndexDefinition::DENSE);
+  definition.set_kind(IndexDefinition::SPARSE);
   definition.set_field_number(static_cast<uint32_t>(field_number));
   definition.set_added_at(schema.field_state(field_number).changed_at_index);
   if (config.is_sparse()) return definition;
@@ -40,23 +41,19 @@ IndexDefinition FieldIndex(const Schema& schema, size_t field_number,
   space.metric = config.metric;
   space.kind = config.kind;
   space.datatype = config.datatype;
-  const VectorConfig graph = WithIndexSettings(space, settings != nullptr ? *settings : config);
-  if (UsesIvf(graph)) {
-    definition.set_kind(IndexDefinition::IVF);
-    space.index.set_kind(model::IndexSettings::KIND_IVF);
-  } else {
-    space = graph;
-    space.index.clear_kind();  // Pinning a graph does not rebuild it.
-  }
-  EncodeVectorConfig(space, definition.mutable_field());
+  const VectorConfig field = WithIndexSettings(space, settings != nullptr ? *settings : config);
+  const index::IndexKind& kind = index::KindOf(field);
+  definition.set_kind(kind.id);
+  EncodeVectorConfig(kind.relevant_settings(field), definition.mutable_field());
   return definition;
 }
 
 bool IsValidDefinition(const IndexDefinition& definition, const Schema& schema) {
-  if (definition.kind() == IndexDefinition::POINTS) return true;
+  if (definition.kind() == IndexDefinition::POINTS) return !definition.has_field();
   if (definition.kind() == IndexDefinition::VALUES || definition.kind() == IndexDefinition::TEXT) {
     PayloadIndex text{.type = PayloadType::kText, .text = ToTextAnalysis(definition.analysis())};
-    return PayloadPath::Parse(definition.path()).ok() && NormalizePayloadIndex(&text).ok();
+    return !definition.has_field() && PayloadPath::Parse(definition.path()).ok() &&
+           NormalizePayloadIndex(&text).ok();
   }
   if (definition.field_number() >= schema.size()) return false;
   const std::optional<VectorConfig> settings = DecodeVectorConfig(definition.field());
@@ -67,9 +64,7 @@ bool IsValidDefinition(const IndexDefinition& definition, const Schema& schema) 
 std::string Describe(const IndexDefinition& definition) {
   if (definition.kind() == IndexDefinition::POINTS) return "the index of tenants";
   if (definition.path().empty())
-    return fmt::format("the {}index of vector field {}",
-                       definition.kind() == IndexDefinition::IVF ? "IVF " : "",
-                       definition.field_number());
+    return fmt::format("the index of vector field {}", definition.field_number());
   return fmt::format("the {} index of '{}'",
                      definition.kind() == IndexDefinition::TEXT ? "text" : "payload",
                      definition.path());

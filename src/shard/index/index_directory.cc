@@ -10,6 +10,7 @@
 
 #include "base/atomic_file.h"
 #include "base/logging.h"
+#include "index/factory.h"
 #include "storage/file.h"
 #include "storage/files.h"
 
@@ -145,13 +146,13 @@ Status CopyIndexes(std::vector<SavedIndex> indexes, const std::string& dir) {
   return WriteFileAtomically(ManifestPath(dir), EncodeManifest(indexes));
 }
 
-Status KeepOnlyDenseIndexes(const std::string& dir) {
+Status PrepareForRenumbering(const std::string& dir) {
   StatusOr<internal::SavedIndexes> manifest = ReadManifest(dir, UINT64_MAX);
   if (!manifest.ok() || manifest->indexes().empty()) return storage::RemoveTree(ManifestPath(dir));
   internal::SavedIndexes kept;
   for (internal::SavedIndex& entry : *manifest->mutable_indexes()) {
     entry.set_cursor(1);
-    if (entry.definition().kind() == internal::IndexDefinition::DENSE) *kept.add_indexes() = entry;
+    if (index::SurvivesRenumbering(entry.definition())) *kept.add_indexes() = entry;
   }
   return WriteFileAtomically(ManifestPath(dir), WrapWithChecksum(kManifestMagic, kManifestFormat,
                                                                  kept.SerializeAsString()));

@@ -10,20 +10,13 @@
 
 #include "base/error.h"
 #include "base/mutex.h"
-#include "index/common/index_file.h"
+#include "index/index.h"
 #include "vectron/internal/shard_index.pb.h"
 
 namespace vectron::shard {
 
 using index::IndexFilePtr;
-
-// What an index has on disk.
-struct SavedIndex {
-  internal::IndexDefinition definition;
-  std::optional<internal::AutomaticIndex> automatic = {};
-  uint64_t cursor = 1;  // The files have all numbers below this.
-  std::vector<IndexFilePtr> files = {};
-};
+using index::SavedIndex;
 
 // The directory of a shard's indexes. It has immutable files, and a manifest that lists those that
 // the next start may use. Everything in it can be made again from the store.
@@ -63,7 +56,8 @@ inline std::string IndexDirOf(const std::string& state_dir) { return state_dir +
 // out an index whose files cannot be read.
 Status CopyIndexes(std::vector<SavedIndex> indexes, const std::string& dir);
 
-// For a store whose points have new numbers. A dense index recognizes its vectors, so it stays.
-Status KeepOnlyDenseIndexes(const std::string& dir);
+// Prepares the index directory `dir` for a store whose points have all got new numbers. Removes the
+// indexes from its manifest that cannot survive that (index::SurvivesRenumbering).
+Status PrepareForRenumbering(const std::string& dir);
 
 }  // namespace vectron::shard

@@ -7,9 +7,7 @@
 #include <utility>
 
 #include "base/logging.h"
-#include "shard/index/dense_index.h"
-#include "shard/index/ivf_index.h"
-#include "shard/index/postings_index.h"
+#include "index/factory.h"
 
 namespace vectron::shard {
 namespace {
@@ -66,9 +64,11 @@ Status IndexSet::Open(const Schema& schema, Number end) {
   MutexLock lock(mutex_);
   schema_ = schema;
   for (const Member& member : members) {
-    // A move to an IVF index goes on where it was interrupted.
-    if (member.index->is_ivf())
-      choices_[member.index->definition().field_number()] = model::IndexSettings::KIND_IVF;
+    // A move to a smaller kind of index continues where it was interrupted. The settings of the
+    // fastest kind name no kind.
+    const model::IndexSettings::Kind kind = member.index->settings().index.kind();
+    if (kind != model::IndexSettings::KIND_AUTO)
+      choices_[member.index->definition().field_number()] = kind;
   }
   SetMembers(std::move(members));
   Reconcile();
@@ -76,11 +76,7 @@ Status IndexSet::Open(const Schema& schema, Number end) {
 }
 
 IndexPtr IndexSet::MakeIndex(const SavedIndex& saved) const {
-  if (saved.definition.kind() == IndexDefinition::DENSE)
-    return std::make_shared<DenseIndex>(context_, saved);
-  if (saved.definition.kind() == IndexDefinition::IVF)
-    return std::make_shared<IvfIndex>(context_, saved);
-  return std::make_shared<PostingsIndex>(context_, saved);
+  return index::MakeIndex(context_, saved);
 }
 
 IndexSet::Members IndexSet::members() const {
@@ -100,7 +96,8 @@ void IndexSet::SetSchema(const Schema& schema) {
   const Schema before = std::exchange(schema_, schema);
   std::erase_if(choices_, [&](const auto& choice) {
     return !before.HasSameFieldAt(schema, choice.first) ||
-           UsesIvf(before.vector(choice.first)) != UsesIvf(schema.vector(choice.first));
+           &index::KindOf(before.vector(choice.first)) !=
+               &index::KindOf(schema.vector(choice.first));
   });
   Reconcile();
 }
@@ -207,10 +204,10 @@ void IndexSet::DropUnusedIndexes() {
   for (const Member& member : *members_) member.index->was_used = false;
 }
 
-void IndexSet::Replace(const IndexPtr& index, const Status& cause) {
+void IndexSet::Replace(const IndexPtr& index, const Status& cause, const SavedIndex& saved) {
   index->is_replaced = true;
   const Status damage = index->damage();
-  IndexPtr restarted = index->Restart();
+  IndexPtr restarted = MakeIndex(saved);
   MutexLock lock(mutex_);
   std::vector<Member> members = *members_;
   const auto member = std::find_if(members.begin(), members.end(),
@@ -240,7 +237,7 @@ Status IndexSet::ForEach(std::vector<IndexPtr>* indexes, absl::FunctionRef<Statu
   return first_error;
 }
 
-Status IndexSet::Add(std::span<const NumberedPoint> points, PointReader* reader,
+Status IndexSet::Add(std::span<const NumberedPoint> points, StoredPointReader* reader,
                      std::vector<IndexPtr>* indexes) {
   Status status;
   for (const NumberedPoint& point : points) {
@@ -283,7 +280,7 @@ bool IndexSet::IsSaveDue() const {
 uint64_t IndexSet::memory_bytes() const {
   uint64_t bytes = 0;
   const Members now = members();
-  for (const Member& member : *now) bytes += member.index->memory_bytes();
+  for (const Member& member : *now) bytes += member.index->Stats().memory_bytes;
   return bytes;
 }
 

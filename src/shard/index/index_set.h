@@ -9,10 +9,17 @@
 #include <vector>
 
 #include "base/clock.h"
+#include "index/index.h"
 #include "shard/index/declared_indexes.h"
-#include "shard/index/index.h"
+#include "shard/index/index_definition.h"
+#include "shard/index/shard_context.h"
+#include "shard/index/stored_point_reader.h"
 
 namespace vectron::shard {
+
+using index::Index;
+using index::IndexPtr;
+using index::SaveRule;
 
 using KindChoices = std::map<size_t, model::IndexSettings::Kind>;  // By field number.
 
@@ -34,13 +41,13 @@ class IndexSet {
   };
   using Members = std::shared_ptr<const std::vector<Member>>;  // In the order of Index::key.
 
-  explicit IndexSet(std::shared_ptr<IndexContext> context) : context_(std::move(context)) {}
+  explicit IndexSet(std::shared_ptr<ShardContext> context) : context_(std::move(context)) {}
 
   // Reads the manifest. `end` is the store's next number. All indexes start behind.
   Status Open(const Schema& schema, Number end);
 
   Members members() const;
-  IndexContext& context() const { return *context_; }
+  ShardContext& context() const { return *context_; }
 
   void SetSchema(const Schema& schema);
   // Until the first call, the indexes in the manifest count as declared.
@@ -57,13 +64,17 @@ class IndexSet {
   // Drops the automatic indexes that have not been used for days. Call it regularly.
   void DropUnusedIndexes();
 
-  // Puts Index::Restart in the place of `index`. Unless `cause` is OK or the index is damaged, the
-  // new one waits a while before it catches up.
-  void Replace(const IndexPtr& index, const Status& cause);
+  // Puts a new index in the place of `index`, which is behind and has its intact files. Unless
+  // `cause` is OK or the index is damaged, the new one waits a while before it catches up.
+  void Replace(const IndexPtr& index, const Status& cause) {
+    Replace(index, cause, index->saved());
+  }
+  // Like Replace, but the new index has no files, and is built from the store.
+  void Rebuild(const IndexPtr& index) { Replace(index, OkStatus(), {index->definition()}); }
 
   // For the writer of all `indexes`. Those that fail are replaced, and removed from `indexes`.
   // Returns the first error that is not the damage of an index.
-  Status Add(std::span<const NumberedPoint> points, PointReader* reader,
+  Status Add(std::span<const NumberedPoint> points, StoredPointReader* reader,
              std::vector<IndexPtr>* indexes);
   // Moves their cursors to `end`. See Index::EndBatch.
   Status EndBatch(Number end, const NumberSet* dead, const LiveNumbers& live,
@@ -79,12 +90,13 @@ class IndexSet {
 
  private:
   IndexPtr MakeIndex(const SavedIndex& saved) const;
+  void Replace(const IndexPtr& index, const Status& cause, const SavedIndex& saved);
   int64_t Today() const;
   // Adds and drops indexes to match the schema and the declarations.
   void Reconcile() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void SetMembers(std::vector<Member> members) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
-  const std::shared_ptr<IndexContext> context_;
+  const std::shared_ptr<ShardContext> context_;
   mutable Mutex mutex_;
   Schema schema_ ABSL_GUARDED_BY(mutex_);
   std::optional<DeclaredIndexes> declared_ ABSL_GUARDED_BY(mutex_);

@@ -2,8 +2,8 @@
 
 #include <set>
 
+#include "shard/maintenance/compaction.h"
 #include "shard/read/shard_reader.h"
-#include "shard/recovery/compaction.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {

@@ -6,19 +6,26 @@
 
 namespace vectron::shard {
 
-Status ScanStoredVectors(const Store& store, size_t field_number,
-                         const std::function<void(std::span<const float>)>& visit) {
-  const auto it =
-      store.database().NewIterator(Store::kVectors, {.read = {.fill_cache = false},
-                                                     .lower_bound = VectorKey(field_number, ""),
-                                                     .upper_bound = VectorKey(field_number + 1, ""),
-                                                     .readahead_bytes = 1 << 20});
+StatusOr<std::optional<std::vector<float>>> StoredVectors::ReadOne(Number number) const {
+  NumberReader numbers(store_.get(), snapshot_, end_);
+  VECTRON_ASSIGN_OR_RETURN(const std::string_view key, numbers.KeyOf(number));
+  VECTRON_ASSIGN_OR_RETURN(auto vector, store_->ReadVector(field_number_, key, snapshot_));
+  if (!vector.has_value()) return std::nullopt;
+  return std::move(vector->values);
+}
+
+Status StoredVectors::ForEach(absl::FunctionRef<void(std::span<const float>)> visit) const {
+  const auto it = store_->database().NewIterator(
+      Store::kVectors, {.read = {.snapshot = snapshot_, .fill_cache = false},
+                        .lower_bound = VectorKey(field_number_, ""),
+                        .upper_bound = VectorKey(field_number_ + 1, ""),
+                        .readahead_bytes = 1 << 20});
   NamedVector vector;
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
     // Reuse the previous vector's memory if this one has the same size.
     if (!DecodeValues(it->value(), vector.values)) {
       VECTRON_ASSIGN_OR_RETURN(vector,
-                               DecodeVector(store.schema().vector(field_number), it->value()));
+                               DecodeVector(store_->schema().vector(field_number_), it->value()));
     }
     visit(vector.values);
   }

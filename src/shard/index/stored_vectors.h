@@ -1,24 +1,19 @@
 #pragma once
 
 #include <cstddef>
-#include <functional>
 #include <memory>
 #include <span>
 #include <utility>
 
 #include "base/error.h"
-#include "index/common/vector_source.h"
+#include "index/index.h"
 #include "shard/store/store.h"
 
 namespace vectron::shard {
 
-// Calls `visit` with the values of each stored vector of a dense or multivector field.
-Status ScanStoredVectors(const Store& store, size_t field_number,
-                         const std::function<void(std::span<const float>)>& visit);
-
 // Lets an index read the vectors of a field from the shard's store, which has the only copy of them
 // (ADR 70). A label is a number. A vector disappears when its point is deleted or gets another one.
-class StoredVectors final : public index::VectorSource {
+class StoredVectors final : public index::FieldVectors {
  public:
   // With a `snapshot`, which must outlive this object, nothing disappears. `end` is its next
   // number.
@@ -27,6 +22,8 @@ class StoredVectors final : public index::VectorSource {
       : store_(std::move(store)), field_number_(field_number), snapshot_(snapshot), end_(end) {}
 
   Status Read(std::span<Request> requests) const override;
+  StatusOr<std::optional<std::vector<float>>> ReadOne(Number number) const override;
+  Status ForEach(absl::FunctionRef<void(std::span<const float>)> visit) const override;
 
  private:
   const std::shared_ptr<const Store> store_;

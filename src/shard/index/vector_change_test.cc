@@ -15,8 +15,8 @@
 #include "model/map_version.h"
 #include "model/testing/json_filter.h"
 #include "shard/apply/command.h"
-#include "shard/recovery/compaction.h"
-#include "shard/recovery/integrity.h"
+#include "shard/maintenance/compaction.h"
+#include "shard/maintenance/verification.h"
 #include "shard/recovery/snapshot_store.h"
 #include "shard/testing/shard_fixture.h"
 

@@ -10,7 +10,7 @@
 #include "base/atomic_file.h"
 #include "base/testing/file_size_limit.h"
 #include "model/vector_values.h"
-#include "shard/recovery/compaction.h"
+#include "shard/maintenance/compaction.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {

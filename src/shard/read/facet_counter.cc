@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <set>
 
+#include "index/postings/terms.h"
 #include "model/payload/uuid.h"
-#include "shard/index/terms.h"
 
 namespace vectron::shard {
 
@@ -33,16 +33,18 @@ StatusOr<std::vector<FacetCounter::ValueCount>> FacetCounter::Count(
 
 Status FacetCounter::CountScope(const std::string& scope) {
   VECTRON_RETURN_IF_ERROR(CountStrings(scope));
-  for (const ValueTag tag : {ValueTag::kInteger, ValueTag::kLargeInteger, ValueTag::kBoolean}) {
+  for (const index::ValueTag tag :
+       {index::ValueTag::kInteger, index::ValueTag::kLargeInteger, index::ValueTag::kBoolean}) {
     const auto count = [&](std::string_view term, std::span<const SegmentList> lists) {
-      const uint64_t ordinal = LastOrdinalOf(term);
-      return Add(tag == ValueTag::kInteger   ? AggregationValue(FromOrdinal<int64_t>(ordinal))
-                 : tag == ValueTag::kBoolean ? AggregationValue(ordinal != 0)
-                                             : AggregationValue(ordinal),
+      const uint64_t ordinal = index::LastOrdinalOf(term);
+      return Add(tag == index::ValueTag::kInteger
+                     ? AggregationValue(index::FromOrdinal<int64_t>(ordinal))
+                 : tag == index::ValueTag::kBoolean ? AggregationValue(ordinal != 0)
+                                                    : AggregationValue(ordinal),
                  counter_.Count(lists));
     };
     VECTRON_RETURN_IF_ERROR(
-        postings_.ForEachTerm(TermRange::WithPrefix(scope + ValueTerm(tag)), count));
+        postings_.ForEachTerm(TermRange::WithPrefix(scope + index::ValueTerm(tag)), count));
   }
   return OkStatus();
 }
@@ -53,14 +55,16 @@ Status FacetCounter::CountStrings(const std::string& scope) {
   const auto count_uuid = [&](std::string_view term, std::span<const SegmentList>) -> Status {
     const std::string& uuid = *merged.emplace(term.substr(scope.size() + 1)).first;
     VECTRON_RETURN_IF_ERROR(memory_.Add(3 * uuid.size()));
-    const std::string terms[] = {std::string(term), scope + ValueTerm(ValueTag::kString, uuid)};
+    const std::string terms[] = {std::string(term),
+                                 scope + index::ValueTerm(index::ValueTag::kString, uuid)};
     index::NumberSet numbers;
     VECTRON_RETURN_IF_ERROR(postings_.CollectTerms(terms, &numbers));
     return Add(uuid, (numbers & selected_).size());
   };
   if (merges_uuids_) {
     VECTRON_RETURN_IF_ERROR(postings_.ForEachTerm(
-        TermRange::WithPrefix(scope + ValueTerm(ValueTag::kUuidVariant)), count_uuid));
+        TermRange::WithPrefix(scope + index::ValueTerm(index::ValueTag::kUuidVariant)),
+        count_uuid));
   }
   const auto count_string = [&](std::string_view term, std::span<const SegmentList> lists) {
     const std::string_view text = term.substr(scope.size() + 1);
@@ -68,8 +72,8 @@ Status FacetCounter::CountStrings(const std::string& scope) {
     const uint64_t count = uuid.has_value() && merged.contains(*uuid) ? 0 : counter_.Count(lists);
     return count == 0 ? OkStatus() : Add(std::string(text), count);
   };
-  return postings_.ForEachTerm(TermRange::WithPrefix(scope + ValueTerm(ValueTag::kString)),
-                               count_string);
+  return postings_.ForEachTerm(
+      TermRange::WithPrefix(scope + index::ValueTerm(index::ValueTag::kString)), count_string);
 }
 
 Status FacetCounter::Add(AggregationValue value, uint64_t count) {

@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "base/budget.h"
+#include "index/postings/terms.h"
 #include "model/tenant.h"
-#include "shard/index/terms.h"
 
 namespace vectron::shard {
 namespace {
@@ -183,7 +183,8 @@ StatusOr<NumberSet> FilterEvaluator::FindByVector(const Condition& condition,
   VECTRON_ASSIGN_OR_RETURN(const index::Postings* const points,
                            context_.FindOrRequest(PointsIndex(), {}, candidates.size()));
   if (points == nullptr) return FindInPayloads(condition, candidates);
-  const std::string term = VectorTerm(*field, view.schema().field_state(*field).changed_at_index);
+  const std::string term =
+      index::VectorTerm(*field, view.schema().field_state(*field).changed_at_index);
   VECTRON_ASSIGN_OR_RETURN(const NumberSet found, LookUp(*points, [&](ValueLookup& lookup) {
                              return lookup.AddTerm(term);
                            }));
@@ -242,7 +243,7 @@ StatusOr<NumberSet> FilterEvaluator::FindInPayloads(const Condition& condition,
 StatusOr<NumberSet> FilterEvaluator::LookUp(const index::Postings& postings,
                                             absl::FunctionRef<Status(ValueLookup&)> look_up) const {
   NumberSet found;
-  VECTRON_ASSIGN_OR_RETURN(std::vector<std::string> scopes, ScopesOf(postings, tenant_));
+  VECTRON_ASSIGN_OR_RETURN(std::vector<std::string> scopes, index::ScopesOf(postings, tenant_));
   for (std::string& scope : scopes) {
     ValueLookup lookup(&postings, std::move(scope), &found);
     VECTRON_RETURN_IF_ERROR(look_up(lookup));

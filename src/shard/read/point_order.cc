@@ -8,8 +8,8 @@
 #include "base/budget.h"
 #include "base/interruptible_sort.h"
 #include "base/random.h"
+#include "index/postings/terms.h"
 #include "model/payload/order.h"
-#include "shard/index/terms.h"
 
 namespace vectron::shard {
 namespace {
@@ -71,19 +71,20 @@ class ValueCollector {
 
   // Takes the first values of one type in one segment, and those that equal the last of them.
   template <typename Value>
-  Status AddRun(const index::Segment& segment, const std::string& scope, ValueTag tag) {
+  Status AddRun(const index::Segment& segment, const std::string& scope, index::ValueTag tag) {
     const OrderValue start =
         order_.start_from.value_or(order_.is_descending ? HUGE_VAL : -HUGE_VAL);
-    const std::string prefix = scope + ValueTerm(tag);
+    const std::string prefix = scope + index::ValueTerm(tag);
     const std::string first =
-        scope + ValueTerm(tag, OrdinalOf(SaturatingCast<Value>(ToExactNumber(start))));
+        scope +
+        index::ValueTerm(tag, index::OrdinalOf(SaturatingCast<Value>(ToExactNumber(start))));
     index::TermCursor cursor(&segment);
     order_.is_descending ? cursor.SeekBefore(first + '\0') : cursor.Seek(first);
     const size_t size_before = entries_.size();
     for (; cursor.valid() && cursor.term().starts_with(prefix) &&
            entries_.size() - size_before < count_max_;
          order_.is_descending ? cursor.Previous() : cursor.Next()) {
-      const OrderValue value = FromOrdinal<Value>(LastOrdinalOf(cursor.term()));
+      const OrderValue value = index::FromOrdinal<Value>(index::LastOrdinalOf(cursor.term()));
       if (IsBefore(value, start)) continue;
       if (bound_.has_value() && IsBefore(*bound_, value)) break;
       postings_.clear();
@@ -176,10 +177,11 @@ StatusOr<std::vector<OrderedPoint>> FirstByValue(ReadContext& context,
   ValueCollector values(&selected, &order, count_max);
   for (const std::string& scope : scopes) {
     for (const index::SegmentPtr& segment : postings.segments()) {
-      VECTRON_RETURN_IF_ERROR(values.AddRun<double>(*segment, scope, ValueTag::kDouble));
-      VECTRON_RETURN_IF_ERROR(values.AddRun<int64_t>(*segment, scope, ValueTag::kInteger));
-      VECTRON_RETURN_IF_ERROR(values.AddRun<uint64_t>(*segment, scope, ValueTag::kLargeInteger));
-      VECTRON_RETURN_IF_ERROR(values.AddRun<int64_t>(*segment, scope, ValueTag::kTime));
+      VECTRON_RETURN_IF_ERROR(values.AddRun<double>(*segment, scope, index::ValueTag::kDouble));
+      VECTRON_RETURN_IF_ERROR(values.AddRun<int64_t>(*segment, scope, index::ValueTag::kInteger));
+      VECTRON_RETURN_IF_ERROR(
+          values.AddRun<uint64_t>(*segment, scope, index::ValueTag::kLargeInteger));
+      VECTRON_RETURN_IF_ERROR(values.AddRun<int64_t>(*segment, scope, index::ValueTag::kTime));
     }
   }
   VECTRON_RETURN_IF_ERROR(values.Trim());

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "shard/index/terms.h"
+#include "index/postings/terms.h"
 #include "shard/store/tenant_table.h"
 
 namespace vectron::shard {
@@ -12,7 +12,7 @@ const index::Postings* ReadContext::Find(const IndexDefinition& definition) cons
   const ReadView::Entry* const entry = view_->Find(definition.SerializeAsString());
   if (entry == nullptr) return nullptr;
   if (!entry->index->was_used.load(std::memory_order_relaxed)) entry->index->was_used = true;
-  return entry->postings.get();
+  return entry->reader->postings();
 }
 
 StatusOr<const index::Postings*> ReadContext::FindOrRequest(const IndexDefinition& definition,
@@ -65,7 +65,8 @@ StatusOr<NumberSet> ReadContext::SelectAll(std::string_view tenant) {
                            FindOrRequest(PointsIndex(), {}, 0));
   if (points != nullptr) {
     NumberSet numbers;
-    VECTRON_RETURN_IF_ERROR(points->Collect(index::TermRange::Only(ScopeOf(tenant)), &numbers));
+    VECTRON_RETURN_IF_ERROR(
+        points->Collect(index::TermRange::Only(index::ScopeOf(tenant)), &numbers));
     return view_->live->LiveOf(numbers);
   }
   std::vector<Number> numbers;

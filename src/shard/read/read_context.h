@@ -8,9 +8,10 @@
 #include <vector>
 
 #include "base/error.h"
+#include "index/postings/postings.h"
 #include "model/data_ops.h"
-#include "shard/read/read_view.h"
-#include "shard/shard_state.h"
+#include "shard/state/read_view.h"
+#include "shard/state/shard_state.h"
 
 namespace vectron::shard {
 

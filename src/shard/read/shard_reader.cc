@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "base/budget.h"
+#include "index/postings/terms.h"
 #include "model/tenant.h"
-#include "shard/index/terms.h"
 #include "shard/read/explainer.h"
 #include "shard/read/facet_counter.h"
 #include "shard/read/filter_evaluator.h"
@@ -188,7 +188,7 @@ Status ShardReader::WithValues(
     VECTRON_ASSIGN_OR_RETURN(const index::Postings* const postings,
                              context_.FindOrRequest(ValuesIndex(path), tenant, selected.size()));
     if (postings != nullptr) {
-      VECTRON_ASSIGN_OR_RETURN(const auto scopes, ScopesOf(*postings, tenant));
+      VECTRON_ASSIGN_OR_RETURN(const auto scopes, index::ScopesOf(*postings, tenant));
       return use(*postings, scopes);
     }
   }
@@ -198,7 +198,7 @@ Status ShardReader::WithValues(
   const auto add = [&](Number number, const PointId&, const RecordView& record) -> Status {
     VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(record.payload));
     builder.BeginPoint(number);
-    AddValueTerms(payload, path, &builder);
+    index::AddValueTerms(payload, path, &builder);
     return memory.Add(builder.memory_bytes() - std::min(builder.memory_bytes(), memory.bytes()));
   };
   VECTRON_RETURN_IF_ERROR(context_.ForEachRecord(selected, add));
@@ -259,10 +259,10 @@ StatusOr<AggregationResult> ShardReader::AggregateBy(const SparseIndexAggregatio
   if (!view_.schema().vector(field_number).is_sparse())
     return InvalidArgument("terms can be counted only in a sparse vector field");
   VECTRON_ASSIGN_OR_RETURN(const ReadView::Entry* const entry, context_.IndexOfField(field_number));
-  const index::Postings& postings = *entry->postings;
+  const index::Postings& postings = *entry->reader->postings();
   VECTRON_ASSIGN_OR_RETURN(const index::PostingCounter counter,
                            CounterOf(postings, filter, limits.tenant));
-  VECTRON_ASSIGN_OR_RETURN(const auto scopes, ScopesOf(postings, limits.tenant));
+  VECTRON_ASSIGN_OR_RETURN(const auto scopes, index::ScopesOf(postings, limits.tenant));
   const auto count = [&](const std::string& term) -> StatusOr<uint64_t> {
     uint64_t sum = 0;
     for (const std::string& scope : scopes) {
@@ -278,7 +278,7 @@ StatusOr<AggregationResult> ShardReader::AggregateBy(const SparseIndexAggregatio
     VECTRON_ASSIGN_OR_RETURN(result.point_count, count(""));
   }
   for (const uint32_t dimension : spec.indices) {
-    VECTRON_ASSIGN_OR_RETURN(const uint64_t with_term, count(SparseTerm(dimension)));
+    VECTRON_ASSIGN_OR_RETURN(const uint64_t with_term, count(index::SparseTerm(dimension)));
     result.counts.emplace_back(int64_t{dimension}, with_term);
   }
   return result;

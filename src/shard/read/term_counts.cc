@@ -7,7 +7,7 @@
 
 #include "base/budget.h"
 #include "base/string_map.h"
-#include "shard/index/terms.h"
+#include "index/postings/terms.h"
 
 namespace vectron::shard {
 namespace {
@@ -21,7 +21,7 @@ StatusOr<std::vector<std::string>> FindTokens(const index::Postings& postings,
   for (const index::SegmentPtr& segment : postings.segments()) {
     cursors.emplace_back(segment.get()).Seek(scope);
   }
-  const std::string end = scope + LengthTerm(0);
+  const std::string end = scope + index::LengthTerm(0);
   std::string target;
   const auto seek = [&] {
     std::string_view least = end;
@@ -62,7 +62,7 @@ StatusOr<std::vector<std::string>> FindTokens(const index::Postings& postings,
 StatusOr<AggregationResult> CountTerms(const TermAggregation& spec, const index::Postings& postings,
                                        const index::PostingCounter& counter,
                                        std::string_view tenant) {
-  VECTRON_ASSIGN_OR_RETURN(const auto scopes, ScopesOf(postings, tenant));
+  VECTRON_ASSIGN_OR_RETURN(const auto scopes, index::ScopesOf(postings, tenant));
   AggregationResult result;
   std::map<std::string, uint64_t> counts;
   MemoryCharge memory;
@@ -74,8 +74,8 @@ StatusOr<AggregationResult> CountTerms(const TermAggregation& spec, const index:
     VECTRON_ASSIGN_OR_RETURN(const uint64_t point_count, count(""));
     if (point_count == 0) continue;
     result.point_count += point_count;
-    for (int bit = 0; bit < kLengthBits; ++bit) {
-      VECTRON_ASSIGN_OR_RETURN(const uint64_t with_bit, count(LengthTerm(bit)));
+    for (int bit = 0; bit < index::kLengthBits; ++bit) {
+      VECTRON_ASSIGN_OR_RETURN(const uint64_t with_bit, count(index::LengthTerm(bit)));
       result.length_sum += with_bit << bit;
     }
     StringSet terms(spec.terms.begin(), spec.terms.end());

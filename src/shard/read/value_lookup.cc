@@ -63,43 +63,44 @@ Status ValueLookup::AddIf(const std::string& prefix,
 }
 
 template <typename Value, typename Bound>
-Status ValueLookup::AddRange(ValueTag tag, const Bounds<Bound>& bounds) {
+Status ValueLookup::AddRange(index::ValueTag tag, const Bounds<Bound>& bounds) {
   const auto exact = [](const std::optional<Bound>& bound, ExactNumber otherwise) {
     return bound.has_value() ? static_cast<ExactNumber>(*bound) : otherwise;
   };
   const auto contains = [&](uint64_t ordinal) {
-    return bounds.Contains(static_cast<Bound>(FromOrdinal<Value>(ordinal)));
+    return bounds.Contains(static_cast<Bound>(index::FromOrdinal<Value>(ordinal)));
   };
-  uint64_t first = OrdinalOf(
+  uint64_t first = index::OrdinalOf(
       SaturatingCast<Value>(std::max(exact(bounds.gte, -HUGE_VALL), exact(bounds.gt, -HUGE_VALL))));
-  uint64_t last = OrdinalOf(
+  uint64_t last = index::OrdinalOf(
       SaturatingCast<Value>(std::min(exact(bounds.lte, HUGE_VALL), exact(bounds.lt, HUGE_VALL))));
   // By SaturatingCast's guarantee, only these two can be out of bounds.
   if (first < last && !contains(first)) ++first;
   if (first < last && !contains(last)) --last;
   if (first > last || (first == last && !contains(first))) return OkStatus();
-  return postings_.Collect({scope_ + ValueTerm(tag, first), scope_ + ValueTerm(tag, last) + '\0'},
-                           &found_);
+  return postings_.Collect(
+      {scope_ + index::ValueTerm(tag, first), scope_ + index::ValueTerm(tag, last) + '\0'},
+      &found_);
 }
 
 template <typename Area>
 Status ValueLookup::AddMatches(const Area& area) {
   const auto add = [&](uint16_t first_strip, uint16_t last_strip, double west, double east) {
     return postings_.CollectIf(
-        {scope_ + LocationTerm(first_strip, {-90, west}),
-         scope_ + LocationTerm(last_strip, {90, east}) + '\0'},
+        {scope_ + index::LocationTerm(first_strip, {-90, west}),
+         scope_ + index::LocationTerm(last_strip, {90, east}) + '\0'},
         [&](std::string_view term) {
-          return ChargeWork(work::kLookup) && Contains(area, LocationOf(term));
+          return ChargeWork(work::kLookup) && Contains(area, index::LocationOf(term));
         },
         &found_);
   };
   const BoundingBox box = BoundingBoxOf(area);
   // For a larger area, a search per strip and segment costs more than it saves.
   constexpr int kSearchedStripsMax = 256;
-  const uint16_t last = StripOf(box.north);
-  if (last - StripOf(box.south) > kSearchedStripsMax)
-    return add(StripOf(box.south), last, -180, 180);
-  for (uint16_t strip = StripOf(box.south); strip <= last; ++strip) {
+  const uint16_t last = index::StripOf(box.north);
+  if (last - index::StripOf(box.south) > kSearchedStripsMax)
+    return add(index::StripOf(box.south), last, -180, 180);
+  for (uint16_t strip = index::StripOf(box.south); strip <= last; ++strip) {
     VECTRON_RETURN_IF_ERROR(add(strip, strip, box.west <= box.east ? box.west : -180, box.east));
     if (box.west > box.east) VECTRON_RETURN_IF_ERROR(add(strip, strip, box.west, 180));
   }
@@ -111,50 +112,56 @@ Status ValueLookup::Add(const ValuePredicate& predicate) {
 }
 
 Status ValueLookup::AddCounts(const Bounds<uint64_t>& bounds) {
-  return AddRange<uint64_t>(ValueTag::kCount, bounds);
+  return AddRange<uint64_t>(index::ValueTag::kCount, bounds);
 }
 
-Status ValueLookup::AddNulls() { return AddTerm(ValueTerm(ValueTag::kNull)); }
+Status ValueLookup::AddNulls() { return AddTerm(index::ValueTerm(index::ValueTag::kNull)); }
 
 Status ValueLookup::AddMatches(const MatchValues& match) {
   if (match.kind == MatchValues::Kind::kExcept) return AddExcept(match);
   std::vector<std::string> terms;
   for (const std::string& text : match.strings) {
-    terms.push_back(scope_ + ValueTerm(ValueTag::kString, text));
-    if (match.compares_uuids) terms.push_back(scope_ + ValueTerm(ValueTag::kUuidVariant, text));
+    terms.push_back(scope_ + index::ValueTerm(index::ValueTag::kString, text));
+    if (match.compares_uuids)
+      terms.push_back(scope_ + index::ValueTerm(index::ValueTag::kUuidVariant, text));
   }
   for (const ExactNumber value : match.integers) {
-    terms.push_back(scope_ +
-                    (value > INT64_MAX
-                         ? ValueTerm(ValueTag::kLargeInteger, static_cast<uint64_t>(value))
-                         : ValueTerm(ValueTag::kInteger, OrdinalOf(static_cast<int64_t>(value)))));
+    terms.push_back(
+        scope_ +
+        (value > INT64_MAX
+             ? index::ValueTerm(index::ValueTag::kLargeInteger, static_cast<uint64_t>(value))
+             : index::ValueTerm(index::ValueTag::kInteger,
+                                index::OrdinalOf(static_cast<int64_t>(value)))));
   }
   if (match.boolean.has_value())
-    terms.push_back(scope_ + ValueTerm(ValueTag::kBoolean, *match.boolean ? 1u : 0u));
+    terms.push_back(scope_ + index::ValueTerm(index::ValueTag::kBoolean, *match.boolean ? 1u : 0u));
   return postings_.CollectTerms(terms, &found_);
 }
 
 Status ValueLookup::AddExcept(const MatchValues& match) {
-  VECTRON_RETURN_IF_ERROR(AddIf(ValueTerm(ValueTag::kString),
+  VECTRON_RETURN_IF_ERROR(AddIf(index::ValueTerm(index::ValueTag::kString),
                                 [&](std::string_view text) { return !match.HasString(text); }));
-  VECTRON_RETURN_IF_ERROR(AddIf(ValueTerm(ValueTag::kInteger), [&](std::string_view value) {
-    return !match.HasInteger(FromOrdinal<int64_t>(LastOrdinalOf(value)));
-  }));
-  VECTRON_RETURN_IF_ERROR(AddIf(ValueTerm(ValueTag::kLargeInteger), [&](std::string_view value) {
-    return !match.HasInteger(LastOrdinalOf(value));
-  }));
-  VECTRON_RETURN_IF_ERROR(AddIf(ValueTerm(ValueTag::kDouble), [](std::string_view value) {
-    return !IsIntegral(FromOrdinal<double>(LastOrdinalOf(value)));
-  }));
-  VECTRON_RETURN_IF_ERROR(AddRange<uint64_t>(ValueTag::kBoolean, Bounds<uint64_t>()));
-  return AddTerm(ValueTerm(ValueTag::kOther));
+  VECTRON_RETURN_IF_ERROR(
+      AddIf(index::ValueTerm(index::ValueTag::kInteger), [&](std::string_view value) {
+        return !match.HasInteger(index::FromOrdinal<int64_t>(index::LastOrdinalOf(value)));
+      }));
+  VECTRON_RETURN_IF_ERROR(AddIf(
+      index::ValueTerm(index::ValueTag::kLargeInteger),
+      [&](std::string_view value) { return !match.HasInteger(index::LastOrdinalOf(value)); }));
+  VECTRON_RETURN_IF_ERROR(
+      AddIf(index::ValueTerm(index::ValueTag::kDouble), [](std::string_view value) {
+        return !IsIntegral(index::FromOrdinal<double>(index::LastOrdinalOf(value)));
+      }));
+  VECTRON_RETURN_IF_ERROR(AddRange<uint64_t>(index::ValueTag::kBoolean, Bounds<uint64_t>()));
+  return AddTerm(index::ValueTerm(index::ValueTag::kOther));
 }
 
 Status ValueLookup::AddMatches(const MatchText& match) {
   if (match.uses_tokens()) return AddTokens(match);
   const bool is_prefix = match.kind == MatchText::Kind::kPrefix;
-  return AddIf(ValueTerm(ValueTag::kString, is_prefix ? std::string_view(match.text) : ""),
-               [&](std::string_view text) { return MatchesPrefixSubstringOrPhrase(match, text); });
+  return AddIf(
+      index::ValueTerm(index::ValueTag::kString, is_prefix ? std::string_view(match.text) : ""),
+      [&](std::string_view text) { return MatchesPrefixSubstringOrPhrase(match, text); });
 }
 
 Status ValueLookup::AddTokens(const MatchText& match) {
@@ -172,13 +179,13 @@ Status ValueLookup::AddTokens(const MatchText& match) {
 }
 
 Status ValueLookup::AddMatches(const NumberRange& range) {
-  VECTRON_RETURN_IF_ERROR(AddRange<int64_t>(ValueTag::kInteger, range));
-  VECTRON_RETURN_IF_ERROR(AddRange<uint64_t>(ValueTag::kLargeInteger, range));
-  return AddRange<double>(ValueTag::kDouble, range);
+  VECTRON_RETURN_IF_ERROR(AddRange<int64_t>(index::ValueTag::kInteger, range));
+  VECTRON_RETURN_IF_ERROR(AddRange<uint64_t>(index::ValueTag::kLargeInteger, range));
+  return AddRange<double>(index::ValueTag::kDouble, range);
 }
 
 Status ValueLookup::AddMatches(const TimeRange& range) {
-  return AddRange<int64_t>(ValueTag::kTime, range.bounds);
+  return AddRange<int64_t>(index::ValueTag::kTime, range.bounds);
 }
 
 }  // namespace vectron::shard

@@ -4,8 +4,8 @@
 
 #include "base/error.h"
 #include "index/postings/postings.h"
+#include "index/postings/terms.h"
 #include "model/payload/filter.h"
-#include "shard/index/terms.h"
 
 namespace vectron::shard {
 
@@ -35,7 +35,7 @@ class ValueLookup {
   Status AddExcept(const MatchValues& match);
   Status AddTokens(const MatchText& match);
   template <typename Value, typename Bound>
-  Status AddRange(ValueTag tag, const Bounds<Bound>& bounds);
+  Status AddRange(index::ValueTag tag, const Bounds<Bound>& bounds);
 
   // `accepts` gets the terms that start with `prefix`, without their scope and tag.
   Status AddIf(const std::string& prefix, absl::FunctionRef<bool(std::string_view)> accepts);

@@ -6,12 +6,10 @@
 #include <utility>
 
 #include "base/budget.h"
-#include "base/interruptible_sort.h"
 #include "index/common/offset_pagination.h"
 #include "index/postings/max_score.h"
-#include "index/postings/sparse_vector.h"
+#include "index/postings/terms.h"
 #include "shard/index/stored_vectors.h"
-#include "shard/index/terms.h"
 #include "shard/read/filter_evaluator.h"
 
 namespace vectron::shard {
@@ -39,16 +37,6 @@ uint32_t EfOf(const SearchQuery& query, const ReadLimits& limits, const VectorCo
   return query.after.has_value() ? std::max(ef, index::kLaterPageEfMin) : ef;
 }
 
-StatusOr<std::vector<index::ScoredHit>> WithScores(Metric metric,
-                                                   const StatusOr<std::vector<index::Hit>>& hits) {
-  VECTRON_RETURN_IF_ERROR(hits.status());
-  std::vector<index::ScoredHit> scored;
-  scored.reserve(hits->size());
-  for (const index::Hit& hit : *hits)
-    scored.push_back({hit.label, index::ScoreOf(metric, hit.distance)});
-  return scored;
-}
-
 }  // namespace
 
 StatusOr<std::vector<ScoredRecord>> VectorSearch::Run() {
@@ -71,25 +59,21 @@ StatusOr<std::vector<ScoredRecord>> VectorSearch::Run() {
 
 StatusOr<VectorSearch::Hits> VectorSearch::FindByVector() {
   const Schema& schema = context_.view().schema();
-  VECTRON_ASSIGN_OR_RETURN(field_number_, schema.Require(query_.vector_name));
-  const VectorConfig& config = schema.vector(field_number_);
+  VECTRON_ASSIGN_OR_RETURN(const size_t field_number, schema.Require(query_.vector_name));
+  const VectorConfig& config = schema.vector(field_number);
   // A query by examples always ranks higher scores first, as kDot does.
   sort_metric_ = query_.examples.has_value() ? Metric::kDot : config.metric;
-  VECTRON_ASSIGN_OR_RETURN(const ReadView::Entry* const entry,
-                           context_.IndexOfField(field_number_));
+  VECTRON_ASSIGN_OR_RETURN(const ReadView::Entry* const entry, context_.IndexOfField(field_number));
   VECTRON_ASSIGN_OR_RETURN(const uint64_t matching_count, Select(config.is_sparse()));
   if (selected_.has_value() && selected_->empty()) return Hits();
 
-  const DenseSearchFacts facts{entry->ivf != nullptr, matching_count,
-                               context_.view().state.totals.vector_counts[field_number_],
+  const DenseSearchFacts facts{UsesIvf(config), matching_count,
+                               context_.view().state.totals.vector_counts[field_number],
                                context_.view().live->end() - 1, entry->index->key_hash()};
   const bool may_choose = config.kind == VectorKind::kDense && limits_.choose_ef != nullptr;
   index::SearchOptions options = MakeOptions(config, may_choose ? limits_.choose_ef(facts) : 0);
-  const auto* const dense =
-      entry->index->is_graph() ? static_cast<const DenseIndex*>(entry->index.get()) : nullptr;
   if (!config.is_sparse() && !limits_.tenant.empty())
     options.exact |= matching_count <= kExactMatchesPerEf * options.ef;
-  if (dense != nullptr && selected_.has_value()) RestrictToSelected(*dense, &options);
   const bool is_later_page =
       !config.is_sparse() && !options.exact && query_.offset > 0 && query_.offset < options.k;
   MemoryCharge memory;
@@ -97,9 +81,18 @@ StatusOr<VectorSearch::Hits> VectorSearch::FindByVector() {
   VECTRON_RETURN_IF_ERROR(memory.Add(std::min(found_max, matching_count) * kHitBytes));
 
   const index::SearchTrace trace;
+  const ReadView& view = context_.view();
+  const StoredVectors vectors(view.store, field_number, view.snapshot.get(), view.live->end());
+  const auto newest_live = [this] { return context_.state().newest_numbers(); };
+  const index::SearchScope scope{.vectors = &vectors,
+                                 .live = view.live.get(),
+                                 .selected = selected_.has_value() ? &*selected_ : nullptr,
+                                 .tenant = limits_.tenant,
+                                 .point_count = view.state.hash.point_count,
+                                 .vector_count = view.state.totals.vector_counts[field_number],
+                                 .newest_live = newest_live};
   const auto find = [&](const index::SearchOptions& step) {
-    if (entry->ivf != nullptr) return FindInIvf(*entry->ivf, step);
-    return dense != nullptr ? FindDense(*dense, step) : FindSparse(*entry->postings, step);
+    return entry->reader->Search(query_, scope, step);
   };
   const auto is_before = [this](const auto& a, const auto& b) { return IsBefore(a, b); };
   VECTRON_ASSIGN_OR_RETURN(Hits hits, is_later_page ? index::SearchPages(options.k - query_.offset,
@@ -107,8 +100,8 @@ StatusOr<VectorSearch::Hits> VectorSearch::FindByVector() {
                                                     : find(options));
   explainer_.EndSearch(trace);
   if (config.kind == VectorKind::kDense && explainer_.is_enabled()) {
-    const VectorConfig settings = context_.state().indexes.SettingsOf(schema, field_number_);
-    explainer_.SetIndex(options.ef, IndexReasonOf(settings, entry->ivf != nullptr));
+    const VectorConfig settings = context_.state().indexes.SettingsOf(schema, field_number);
+    explainer_.SetIndex(options.ef, IndexReasonOf(settings, UsesIvf(config)));
   }
   return hits;
 }
@@ -118,7 +111,7 @@ StatusOr<VectorSearch::Hits> VectorSearch::FindByText(const TextScoring& text) {
   std::set<std::string> scopes;
   for (const TextScoring::Field& field : text.fields) {
     VECTRON_ASSIGN_OR_RETURN(indexes.emplace_back(), context_.IndexOfText(field.index));
-    VECTRON_ASSIGN_OR_RETURN(const auto of_field, ScopesOf(*indexes.back(), limits_.tenant));
+    VECTRON_ASSIGN_OR_RETURN(const auto of_field, index::ScopesOf(*indexes.back(), limits_.tenant));
     scopes.insert(of_field.begin(), of_field.end());
   }
   VECTRON_ASSIGN_OR_RETURN(const uint64_t matching_count, Select(/*is_sparse=*/true));
@@ -143,7 +136,7 @@ StatusOr<VectorSearch::Hits> VectorSearch::FindByText(const TextScoring& text) {
     VECTRON_RETURN_IF_ERROR(search.Run(std::move(terms)));
   }
   explainer_.EndSearch(trace);
-  return WithScores(Metric::kDot, search.TakeHits());
+  return index::WithScores(Metric::kDot, search.TakeHits());
 }
 
 StatusOr<uint64_t> VectorSearch::Select(bool is_sparse) {
@@ -177,124 +170,6 @@ index::SearchOptions VectorSearch::MakeOptions(const VectorConfig& config, uint3
                      [this](uint64_t label) { return after_key_ < KeyOf(label); }};
   }
   return options;
-}
-
-void VectorSearch::RestrictToSelected(const DenseIndex& index, index::SearchOptions* options) {
-  const uint64_t count = selected_->size();
-  const bool is_tenant = !limits_.tenant.empty();
-  options->filter_count = count;
-  // Listing the slots takes time in proportion to the matches. If there are many, it is faster for
-  // the graph search to test each node that it visits. A tenant's scan must not visit all nodes.
-  constexpr uint64_t kListedFractionDivisor = 3;
-  if (count * kListedFractionDivisor > context_.view().state.hash.point_count &&
-      !index.config().is_multi() && !(is_tenant && options->exact)) {
-    options->filter = [this, vectors = &index.vectors()](index::Slot slot) {
-      return selected_->Contains(vectors->Label(slot));
-    };
-  } else {
-    options->filter_slots = &selected_slots_.emplace(index.slots().SlotsOf(*selected_)).roaring;
-  }
-}
-
-StatusOr<VectorSearch::Hits> VectorSearch::FindDense(const DenseIndex& index,
-                                                     const index::SearchOptions& options) {
-  VECTRON_ASSIGN_OR_RETURN(
-      Hits hits,
-      query_.examples.has_value()
-          ? index.vectors().SearchByExamples(query_, options)
-          : WithScores(index.config().metric, index.vectors().Search(query_.vector, options)));
-  VECTRON_RETURN_IF_ERROR(AddDeadPoints(index, options.k, &hits));
-  return hits;
-}
-
-StatusOr<VectorSearch::Hits> VectorSearch::FindInIvf(const index::IvfState& state,
-                                                     const index::SearchOptions& options) {
-  const ReadView& view = context_.view();
-  const StoredVectors source(view.store, field_number_, view.snapshot.get(), view.live->end());
-  const index::IvfScope scope{&source, view.live.get(),
-                              selected_.has_value() ? &*selected_ : nullptr,
-                              view.state.totals.vector_counts[field_number_]};
-  if (!query_.examples.has_value())
-    return WithScores(sort_metric_, index::SearchIvf(state, scope, query_.vector, options));
-  return index::SearchByExamples(state, scope, index::ExampleQuery(query_.vector, *query_.examples),
-                                 options);
-}
-
-Status VectorSearch::AddDeadPoints(const DenseIndex& index, size_t k, Hits* hits) {
-  const ReadView& view = context_.view();
-  const LiveNumbersPtr newest = context_.state().newest_numbers();
-  if (newest == view.live) return OkStatus();
-  NumberSet dead = view.live->Without(*newest);
-  if (selected_.has_value()) dead &= *selected_;
-  std::erase_if(*hits, [&](const index::ScoredHit& hit) {
-    return hit.label >= view.live->end() || dead.Contains(hit.label);
-  });
-  const size_t example_count =
-      query_.examples ? query_.examples->positives.size() + query_.examples->negatives.size() : 0;
-  const auto trim = [&] {
-    if (!InterruptibleSort(
-            hits, [this](const auto& a, const auto& b) { return IsBefore(a, b); }, k))
-      return CheckBudget();
-    hits->resize(std::min(hits->size(), k));
-    return OkStatus();
-  };
-  for (NumberSet::Cursor it(&dead); it.valid(); it.Next()) {
-    VECTRON_ASSIGN_OR_RETURN(const std::string_view key, context_.numbers().KeyOf(it.number()));
-    VECTRON_ASSIGN_OR_RETURN(const auto vector,
-                             view.store->ReadVector(field_number_, key, view.snapshot.get()));
-    if (!vector.has_value()) continue;
-    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(
-        work::kRecord + (1 + example_count) * work::DistanceCost(vector->values.size())));
-    VECTRON_ASSIGN_OR_RETURN(const float score, index.vectors().Score(query_, vector->values));
-    const bool is_after =
-        !query_.after.has_value() ||
-        (score == query_.after->score ? after_key_ < key
-                                      : IsBetterScore(sort_metric_, query_.after->score, score));
-    if (is_after) hits->push_back({it.number(), score});
-    if (hits->size() / 2 > k) VECTRON_RETURN_IF_ERROR(trim());
-  }
-  return dead.empty() ? OkStatus() : trim();
-}
-
-StatusOr<VectorSearch::Hits> VectorSearch::FindSparse(const index::Postings& postings,
-                                                      const index::SearchOptions& options) {
-  if (!query_.examples.has_value())
-    return WithScores(Metric::kDot, MatchTerms(postings, query_.indices, query_.vector, options));
-  // In the order of ExampleQuery::vectors.
-  std::vector<QueryVector> examples;
-  if (!query_.vector.empty()) examples.push_back({query_.vector, query_.indices});
-  for (const auto* list : {&query_.examples->positives, &query_.examples->negatives})
-    examples.insert(examples.end(), list->begin(), list->end());
-  VECTRON_ASSIGN_OR_RETURN(const auto scopes, ScopesOf(postings, limits_.tenant));
-  NumberSet with_vector;
-  VECTRON_RETURN_IF_ERROR(postings.CollectTerms(scopes, &with_vector));
-  const auto find = [&](size_t i, const index::SearchOptions& all) {
-    return MatchTerms(postings, examples[i].indices, examples[i].values, all);
-  };
-  return index::SearchByExamples(
-      selected_.has_value() ? with_vector & *selected_ : context_.view().live->LiveOf(with_vector),
-      find, index::ExampleQuery(query_.vector, *query_.examples), options);
-}
-
-StatusOr<std::vector<index::Hit>> VectorSearch::MatchTerms(
-    const index::Postings& postings, std::span<const uint32_t> dimensions,
-    std::span<const float> weights, const index::SearchOptions& options) const {
-  VECTRON_RETURN_IF_ERROR(index::ValidateSparse(dimensions, weights, "query"));
-  index::MaxScoreSearch search(context_.view().live.get(),
-                               selected_.has_value() ? &*selected_ : nullptr, &options);
-  VECTRON_ASSIGN_OR_RETURN(const auto scopes, ScopesOf(postings, limits_.tenant));
-  for (const std::string& scope : scopes) {
-    std::vector<index::QueryTerm> terms;
-    MemoryCharge memory;
-    for (size_t i = 0; i < dimensions.size(); ++i) {
-      VECTRON_ASSIGN_OR_RETURN(auto lists, postings.Find(scope + SparseTerm(dimensions[i])));
-      if (lists.empty()) continue;
-      terms.push_back({index::PostingCursor(std::move(lists), std::nullopt), weights[i]});
-      VECTRON_RETURN_IF_ERROR(memory.Add(terms.back().cursor.memory_bytes()));
-    }
-    VECTRON_RETURN_IF_ERROR(search.Run(std::move(terms)));
-  }
-  return search.TakeHits();
 }
 
 bool VectorSearch::IsBefore(const index::ScoredHit& a, const index::ScoredHit& b) {

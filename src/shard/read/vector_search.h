@@ -11,7 +11,6 @@
 #include "index/common/example_search.h"
 #include "index/common/search_options.h"
 #include "model/data_ops.h"
-#include "shard/index/dense_index.h"
 #include "shard/read/explainer.h"
 #include "shard/read/read_context.h"
 #include "shard/shard_options.h"
@@ -19,11 +18,6 @@
 namespace vectron::shard {
 
 // Finds the ids and scores of one query's hits in one view. Not thread-safe.
-//
-// The view has postings and IVF indexes as they were. A graph, which is too
-// large to copy, moves on during the search. The search makes up for that in two ways: it ignores
-// the numbers that are newer than the view, and it scores the points that have died since from the
-// view's snapshot. Every other point is in the index throughout, under the same number.
 class VectorSearch {
  public:
   // All arguments must outlive this object.
@@ -42,17 +36,6 @@ class VectorSearch {
   // Evaluates the filter, and returns how many points match.
   StatusOr<uint64_t> Select(bool is_sparse);
   index::SearchOptions MakeOptions(const VectorConfig& config, uint32_t chosen_ef);
-  void RestrictToSelected(const DenseIndex& index, index::SearchOptions* options);
-
-  StatusOr<Hits> FindDense(const DenseIndex& index, const index::SearchOptions& options);
-  StatusOr<Hits> FindInIvf(const index::IvfState& state, const index::SearchOptions& options);
-  // Puts the points that have died since the view in their places among `hits`.
-  Status AddDeadPoints(const DenseIndex& index, size_t k, Hits* hits);
-  StatusOr<Hits> FindSparse(const index::Postings& postings, const index::SearchOptions& options);
-  StatusOr<std::vector<index::Hit>> MatchTerms(const index::Postings& postings,
-                                               std::span<const uint32_t> dimensions,
-                                               std::span<const float> weights,
-                                               const index::SearchOptions& options) const;
 
   bool IsBefore(const index::ScoredHit& a, const index::ScoredHit& b);
   bool HasLowerId(Number a, Number b);
@@ -64,10 +47,8 @@ class VectorSearch {
   const ReadLimits& limits_;
   Explainer& explainer_;
 
-  size_t field_number_ = 0;
   Metric sort_metric_ = Metric::kDot;
   std::optional<NumberSet> selected_;  // Absent if nothing needs to be excluded.
-  std::optional<Roaring> selected_slots_;
   std::string after_key_;
   absl::flat_hash_map<Number, std::string> keys_;  // Of hits that have tied.
   Status status_;

@@ -8,9 +8,9 @@
 
 #include "base/atomic_file.h"
 #include "base/logging.h"
-#include "shard/index/index_stats.h"
-#include "shard/index/indexer.h"
-#include "shard/shard.h"
+#include "index/factory.h"
+#include "shard/state/index_stats.h"
+#include "shard/state/indexer.h"
 #include "storage/file.h"
 #include "storage/file_scrub.h"
 #include "storage/files.h"
@@ -41,21 +41,10 @@ Status ReadThrough(const std::string& path) {
   }
 }
 
-Status VerifyStoreFiles(const ShardState& state, const ExportChecks& checks) {
-  constexpr uint64_t kStepBytes = 8 << 20;
-  VECTRON_ASSIGN_OR_RETURN(const auto scrub,
-                           storage::FileScrub::Begin(state.database(), checks.is_verified));
-  while (true) {
-    VECTRON_RETURN_IF_ERROR(checks.check_cancelled());
-    const auto step = scrub->Step(kStepBytes);
-    if (!step.ok()) return state.RecordIfCorrupt(step.status());
-    if (step->is_pass_complete) return OkStatus();
-  }
-}
+}  // namespace
 
-// `backup` is null if the snapshot is for a replica.
-StatusOr<StateHash> WriteFiles(ShardState& state, const std::string& dir,
-                               const ExportChecks* backup) {
+StatusOr<StateHash> WriteSnapshot(ShardState& state, const std::string& dir,
+                                  const SnapshotOptions& options) {
   VECTRON_RETURN_IF_ERROR(state.CheckServeable(*state.view()));
   VECTRON_RETURN_IF_ERROR(MakeDirectories(dir));
   // If this fails, older index files will do.
@@ -63,12 +52,11 @@ StatusOr<StateHash> WriteFiles(ShardState& state, const std::string& dir,
   if (!indexes_saved.ok()) VECTRON_LOG_WARN("{}: {}", state.path(), indexes_saved.ToString());
   // Listed before the store is copied, so that they are not ahead of it.
   std::vector<SavedIndex> indexes = state.indexes.context().directory.saved();
-  std::erase_if(indexes, [backup](const SavedIndex& index) {
-    if (backup != nullptr && index.definition.kind() != IndexDefinition::DENSE) return true;
+  std::erase_if(indexes, [&options](const SavedIndex& saved) {
+    if (options.is_for_backup && !index::SurvivesRenumbering(saved.definition)) return true;
     Status status;
-    for (const IndexFilePtr& file : index.files) {
-      if (backup == nullptr || !backup->is_verified(file->path()))
-        status.Update(ReadThrough(file->path()));
+    for (const IndexFilePtr& file : saved.files) {
+      if (!options.is_verified(file->path())) status.Update(ReadThrough(file->path()));
     }
     if (!status.ok()) VECTRON_LOG_WARN("leaving out an index: {}", status.ToString());
     return !status.ok();
@@ -84,20 +72,6 @@ StatusOr<StateHash> WriteFiles(ShardState& state, const std::string& dir,
   VECTRON_RETURN_IF_ERROR(CopyIndexes(std::move(indexes), IndexDirOf(dir)));
   VECTRON_RETURN_IF_ERROR(
       WriteFileAtomically(dir + kIndexBytesFile, std::to_string(IndexBytesOf(state))));
-  return hash;
-}
-
-}  // namespace
-
-StatusOr<StateHash> WriteSnapshot(ShardState& state, const std::string& dir) {
-  return WriteFiles(state, dir, /*backup=*/nullptr);
-}
-
-StatusOr<StateHash> ExportSnapshot(const Shard& shard, const std::string& dir,
-                                   const ExportChecks& checks) {
-  VECTRON_ASSIGN_OR_RETURN(const auto state, shard.Load(Residency::kStoreOpen));
-  VECTRON_ASSIGN_OR_RETURN(const StateHash hash, WriteFiles(*state, dir, &checks));
-  VECTRON_RETURN_IF_ERROR(VerifyStoreFiles(*state, checks));
   return hash;
 }
 

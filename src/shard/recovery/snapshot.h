@@ -6,29 +6,22 @@
 #include <string>
 
 #include "base/error.h"
-#include "shard/shard_state.h"
+#include "shard/state/shard_state.h"
 
 namespace vectron::shard {
-
-class Shard;
 
 // A snapshot is a state directory whose files are hard links where possible. All large files are
 // immutable, so two snapshots of a shard share those that no write has replaced.
 
-// Writes a snapshot for a replica into the new directory `dir`. Returns its hash, log index and
-// point count.
-StatusOr<StateHash> WriteSnapshot(ShardState& state, const std::string& dir);
-
-struct ExportChecks {
-  // Whether an earlier export has verified the file at this path, so that it need not be read.
+struct SnapshotOptions {
+  // Leaves out the indexes that a restore cannot use, because it gives all points new numbers.
+  bool is_for_backup = false;
+  // Returns whether an earlier snapshot has read the file at this path without an error.
   std::function<bool(const std::string& path)> is_verified = [](const auto&) { return false; };
-  // Called regularly. An error stops the export.
-  std::function<Status()> check_cancelled = [] { return OkStatus(); };
 };
-// Like WriteSnapshot, for a backup. Leaves out the postings, because a restore builds them again.
-// Verifies the store's files, or else only a restore would find their damage.
-StatusOr<StateHash> ExportSnapshot(const Shard& shard, const std::string& dir,
-                                   const ExportChecks& checks = {});
+// Writes a snapshot into the new directory `dir`. Returns its hash, log index and point count.
+StatusOr<StateHash> WriteSnapshot(ShardState& state, const std::string& dir,
+                                  const SnapshotOptions& options = {});
 
 // Verifies the snapshot's store as its receiver will.
 Status VerifySnapshot(const std::string& dir, std::shared_ptr<storage::SharedResources> resources);

@@ -109,7 +109,7 @@ Status SnapshotStore::PrepareForImport() {
   VECTRON_RETURN_IF_ERROR(store_->database().Write(batch));
   // Neither the numbers nor the postings are validated, so they are made again.
   VECTRON_RETURN_IF_ERROR(NumberPointsAfresh(*store_));
-  return KeepOnlyDenseIndexes(IndexDirOf(dir_));
+  return PrepareForRenumbering(IndexDirOf(dir_));
 }
 
 Status SnapshotStore::ForEachRecord(

@@ -8,7 +8,6 @@
 #include <span>
 #include <utility>
 
-#include "shard/apply/command.h"
 #include "shard/store/store.h"
 
 namespace vectron::shard {
@@ -359,12 +358,12 @@ Status IdSetReader::AddToStateHash(const std::function<Status()>& check_cancelle
 
 Status StageIdSetChange(const storage::Database& database, LogIndex index, ChangeIdSet* change,
                         const IdScope& scope, storage::WriteBatch* batch, StateHash* hash,
-                        UsageRule rule, int64_t* size_bytes, consensus::ApplyResult* result) {
+                        UsageRule rule, int64_t* size_bytes, StatusOr<uint64_t>* result) {
   Status rejection;
   VECTRON_ASSIGN_OR_RETURN(
       const uint64_t changed_count,
       IdSetWriter(database, index, scope, batch, hash, rule, size_bytes).Run(change, &rejection));
-  *result = rejection.ok() ? consensus::ApplyResult(EncodeWriteResult(changed_count)) : rejection;
+  *result = rejection.ok() ? StatusOr<uint64_t>(changed_count) : rejection;
   return OkStatus();
 }
 

@@ -9,11 +9,10 @@
 
 #include "base/error.h"
 #include "base/ids.h"
-#include "consensus/state_machine.h"
 #include "model/data_ops.h"
 #include "model/payload/filter.h"
-#include "shard/apply/command.h"
 #include "shard/store/state_hash.h"
+#include "shard/store/usage_rule.h"
 #include "storage/database.h"
 
 // An id set is a named set of point ids that filters can refer to. Names here are qualified. Each
@@ -78,11 +77,11 @@ using IdScope = std::function<bool(const PointId&)>;
 
 // Adds the change to `batch`, which must contain no other change to the same sets. Updates `hash`,
 // and adds the change of IdSetReader::SizeBytes to `size_bytes`. Sorts and deduplicates the
-// change's ids. Sets `result` to the response for the client, which may be a rejection. Returns an
-// error only if the database cannot be read. kIdSetIdsMax does not apply to a change with a
-// `scope`, so that it cannot stop a merge.
+// change's ids. Sets `result` to the number of changed ids, or to the reason for a rejection.
+// Returns an error only if the database cannot be read. kIdSetIdsMax does not apply to a change
+// with a `scope`, so that it cannot stop a merge.
 Status StageIdSetChange(const storage::Database& database, LogIndex index, ChangeIdSet* change,
                         const IdScope& scope, storage::WriteBatch* batch, StateHash* hash,
-                        UsageRule rule, int64_t* size_bytes, consensus::ApplyResult* result);
+                        UsageRule rule, int64_t* size_bytes, StatusOr<uint64_t>* result);
 
 }  // namespace vectron::shard

@@ -10,9 +10,9 @@
 #include "base/error.h"
 #include "base/ids.h"
 #include "model/tenant.h"
-#include "shard/apply/command.h"
 #include "shard/store/record.h"
 #include "shard/store/store.h"
+#include "shard/store/usage_rule.h"
 
 namespace vectron::shard {
 

@@ -16,8 +16,8 @@
 #include "model/payload/filter.h"
 #include "model/testing/json_filter.h"
 #include "shard/apply/command.h"
+#include "shard/maintenance/verification.h"
 #include "shard/read/shard_reader.h"
-#include "shard/recovery/integrity.h"
 
 namespace vectron::shard {
 namespace {

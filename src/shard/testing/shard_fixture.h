@@ -11,7 +11,9 @@
 
 #include "base/random.h"
 #include "base/testing/temp_dir.h"
-#include "shard/read/expiry_scan.h"
+#include "shard/maintenance/backup_export.h"
+#include "shard/maintenance/expiry_scan.h"
+#include "shard/maintenance/verification.h"
 #include "shard/recovery/snapshot.h"
 #include "shard/shard.h"
 #include "storage/testing/faulty_disk.h"

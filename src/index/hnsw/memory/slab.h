@@ -3,6 +3,8 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "index/common/components.h"
+
 namespace vectron::index {
 
 // The index stores each of its arrays (SlabArray) in one or more large memory blocks, called slabs.
@@ -16,8 +18,6 @@ inline constexpr size_t kPageBytes = 4096;
 inline constexpr size_t kSlabBytes = size_t{16} << 20;
 // Maximum number of slabs per array.
 inline constexpr uint64_t kSlabsMax = uint64_t{1} << 20;
-
-constexpr size_t RoundUp(size_t value, size_t unit) { return (value + unit - 1) / unit * unit; }
 
 // Returns log2 of the number of elements per slab.
 uint32_t SlabShift(size_t stride_bytes);

@@ -1,0 +1,36 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+
+#include "index/hnsw/hnsw.h"
+#include "index/slot_index.h"
+
+namespace vectron::index {
+
+// The graph of a dense field. It is the fastest kind of index, but its links and codes must be in
+// memory. A write only queues its vectors, and Optimize inserts them into the graph.
+class HnswIndex final : public SlotIndex<Hnsw> {
+ public:
+  // See IndexKind in index/factory.h.
+  static bool Supports(const VectorConfig& field) { return field.kind == VectorKind::kDense; }
+  static uint64_t EstimateBytes(const VectorConfig& field, uint64_t count);
+
+  using SlotIndex::SlotIndex;
+
+  uint64_t ExpectedBytes(uint64_t count) const override;
+  bool Optimize(size_t count_max) override;
+  Status RemoveDeleted(const Removal& removal) override;
+
+ private:
+  StatusOr<std::unique_ptr<Hnsw>> Open(std::shared_ptr<const FieldVectors> vectors,
+                                       const std::string* path) const override;
+  // If the checkpoint has no codes, gives each slot its vector from the store, and deletes the
+  // slots whose vectors the store no longer has.
+  Status FinishLoad(const FieldVectors& vectors) override;
+  // Returns once the vectors that were deleted before the call have left the graph.
+  Status PurgeGraph(const Removal& removal);
+};
+
+}  // namespace vectron::index
