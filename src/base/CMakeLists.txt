@@ -14,10 +14,12 @@ vectron_library(vectron_base
     json_object.cc
     json_scanner.cc
     logging.cc
-    memory_limit.cc
+    memory_governor.cc
     metrics.cc
     periodic_task.cc
+    process_memory.cc
     runtime.cc
+    scheduler.cc
     sha256.cc
     test_config.cc
     thread.cc
@@ -49,9 +51,10 @@ vectron_test(base_test
     fair_executor_test.cc
     fair_share_test.cc
     json_object_test.cc
-    memory_limit_test.cc
+    memory_governor_test.cc
     periodic_task_test.cc
     retry_window_test.cc
+    scheduler_test.cc
     task_test.cc
     thread_pool_test.cc
     thread_test.cc

@@ -8,14 +8,11 @@
 namespace vectron {
 namespace {
 
-// The distances of the two levels from the high watermark, as fractions of the limit.
-constexpr uint64_t kFillMarginDivisor = 10;
-constexpr uint64_t kEvictMarginDivisor = 20;
 // A cache is idle if no request has used it for this long.
 constexpr uint64_t kIdleTicks = std::chrono::minutes(1) / CacheBudget::kTickPeriod;
-// With the test configuration, caches are empty for the first ticks of each such cycle.
+// With the test configuration, caches are empty for the last ticks of each such cycle.
 constexpr uint64_t kTestCycleTicks = 40;
-constexpr uint64_t kTestEmptyTicks = 10;
+constexpr uint64_t kTestFullTicks = 30;
 
 uint64_t ExcessOver(uint64_t value, uint64_t level) { return value - std::min(value, level); }
 
@@ -28,46 +25,26 @@ void StoreIfChanged(std::atomic<uint64_t>& variable, uint64_t value) {
 
 }  // namespace
 
-CacheBudget::CacheBudget(uint64_t limit_bytes, std::function<uint64_t()> measure)
-    : measure_(std::move(measure)),
-      memory_(limit_bytes, [this] { return ExcessOver(measure_(), cached_bytes_); }),
-      tick_(kIdleTicks) {
-  MakeRoom(0);
-}
+CacheBudget::CacheBudget(uint64_t margin_bytes) : margin_bytes_(margin_bytes), tick_(kIdleTicks) {}
 
-void CacheBudget::Tick() {
+void CacheBudget::Resize(absl::FunctionRef<uint64_t()> capacity_bytes) {
   MutexLock lock(mutex_);
-  ++tick_;
-  if (ActiveTestConfig() != nullptr && tick_ % kTestCycleTicks < kTestEmptyTicks) {
-    capacity_bytes_ = 0;
-    return Evict(UINT64_MAX, UINT64_MAX);
-  }
-  Balance(0);
-  if (IsRecent(wanted_tick_) && cached_bytes_ >= capacity_bytes_) {
-    Evict(memory_.limit_bytes() / kEvictMarginDivisor, tick_ - kIdleTicks + 1);
-  }
-}
-
-void CacheBudget::MakeRoom(uint64_t bytes) {
-  MutexLock lock(mutex_);
-  Balance(bytes);
-}
-
-void CacheBudget::Balance(uint64_t extra_bytes) {
   if (evicted_bytes_ > 0) {
     for (Cache* const cache : caches_) cache->Release(0);
   }
-  const uint64_t watermark = memory_.high_watermark_bytes();
-  const uint64_t fill_level = watermark - memory_.limit_bytes() / kFillMarginDivisor;
-  const uint64_t evict_level = watermark - memory_.limit_bytes() / kEvictMarginDivisor;
-  const uint64_t required = RequiredBytes() + extra_bytes;
-  capacity_bytes_ = ExcessOver(fill_level, required);
-  const uint64_t total = required + cached_bytes_;
-  if (total > evict_level) Evict(total - fill_level, UINT64_MAX);
+  const bool is_emptied =
+      ActiveTestConfig() != nullptr && tick_ % kTestCycleTicks >= kTestFullTicks;
+  capacity_bytes_ = is_emptied ? 0 : capacity_bytes();
+  const uint64_t excess_bytes = ExcessOver(cached_bytes_, capacity_bytes_);
+  if (excess_bytes > (capacity_bytes_ > 0 ? margin_bytes_ : 0)) Evict(excess_bytes, UINT64_MAX);
 }
 
-uint64_t CacheBudget::RequiredBytes() const {
-  return ExcessOver(memory_.UsedBytes(), evicted_bytes_);
+uint64_t CacheBudget::Tick() {
+  MutexLock lock(mutex_);
+  ++tick_;
+  if (IsRecent(wanted_tick_) && cached_bytes_ >= capacity_bytes_)
+    Evict(margin_bytes_, tick_ - kIdleTicks + 1);
+  return tick_;
 }
 
 void CacheBudget::Evict(uint64_t bytes, uint64_t end_tick) {

@@ -1,30 +1,23 @@
 #pragma once
 
+#include <absl/functional/function_ref.h>
+
 #include <atomic>
 #include <chrono>
 #include <cstdint>
-#include <functional>
 #include <vector>
 
-#include "base/memory_limit.h"
 #include "base/mutex.h"
 
 namespace vectron {
 
-// Lends the memory that a process does not need to caches of stored data, and takes it back (ADR
-// 70). This class is the whole policy:
-//
-// - Cached bytes do not count as used in memory_limit(), so they never cause a write to be
-//   rejected, and they do not affect placement.
-// - Caches may grow while the process's memory, including them, is a tenth of the limit below the
-//   high watermark.
-// - When it comes within a twentieth, caches shrink back to that level, least recently used first.
-// - An idle cache gives way to one that is in use and incomplete.
-//
-// Thread-safe.
+// Divides the memory that the MemoryGovernor can spare, the *capacity*, among the caches of stored
+// data (ADR 70). Caches may grow while they are below the capacity together. When they have to
+// shrink, the least recently used one does so first. An idle cache also gives way to one that is in
+// use and incomplete. Thread-safe.
 class CacheBudget {
  public:
-  // How often the owner calls Tick.
+  // How often the governor calls Tick.
   static constexpr std::chrono::milliseconds kTickPeriod{100};
 
   class Cache {
@@ -41,17 +34,17 @@ class CacheBudget {
     mutable std::atomic<uint64_t> last_use_tick_{0};
   };
 
-  // `measure` returns the bytes in use, including the caches.
-  explicit CacheBudget(uint64_t limit_bytes,
-                       std::function<uint64_t()> measure = AnonymousMemoryBytes);
+  // The caches may exceed a capacity other than 0 by `margin_bytes` before they have to shrink.
+  explicit CacheBudget(uint64_t margin_bytes);
 
-  MemoryLimit& memory_limit() { return memory_; }
   uint64_t cached_bytes() const { return cached_bytes_.load(); }
+  uint64_t evicted_bytes() const { return evicted_bytes_.load(); }  // Those that are not freed yet.
 
-  // Measures the memory, and shrinks the caches if necessary.
-  void Tick();
-  // Like Tick, before an allocation of `bytes` that may be too fast for the next Tick.
-  void MakeRoom(uint64_t bytes);
+  // Frees what has been evicted, sets the capacity to the result of `capacity_bytes`, and shrinks
+  // the caches to it if necessary.
+  void Resize(absl::FunctionRef<uint64_t()> capacity_bytes);
+  // Advances the time by which caches become idle, and returns the number of the tick.
+  uint64_t Tick();
 
   // The remaining methods are for the caches. They must not hold a lock that Release takes while
   // they call Register or Unregister.
@@ -73,14 +66,10 @@ class CacheBudget {
 
  private:
   bool IsRecent(uint64_t tick) const;
-  // Returns the bytes in use that are neither cached nor about to be freed.
-  uint64_t RequiredBytes() const;
-  void Balance(uint64_t extra_bytes) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Evicts `bytes` from the caches that were last used before `end_tick`.
   void Evict(uint64_t bytes, uint64_t end_tick) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
-  const std::function<uint64_t()> measure_;
-  MemoryLimit memory_;
+  const uint64_t margin_bytes_;
 
   std::atomic<uint64_t> cached_bytes_{0};
   std::atomic<uint64_t> evicted_bytes_{0};

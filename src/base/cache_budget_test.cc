@@ -5,10 +5,12 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/memory_governor.h"
+
 namespace vectron {
 namespace {
 
-// With this limit, writes are rejected from 80 units, caches shrink above 75, and grow up to 70.
+// With this limit, writes are rejected from 80 units, caches shrink above 75, and grow up to 72.
 constexpr uint64_t kCacheUnit = 10 << 20;
 
 class FakeCache final : public CacheBudget::Cache {
@@ -49,11 +51,12 @@ class CacheBudgetTest : public ::testing::Test {
  protected:
   void Allocate(uint64_t units) {
     resident_units_ += units;
-    budget_.Tick();
+    memory_.Tick();
   }
 
-  uint64_t resident_units_ = 10;
-  CacheBudget budget_{100 * kCacheUnit, [this] { return resident_units_ * kCacheUnit; }};
+  uint64_t resident_units_ = 12;
+  MemoryGovernor memory_{100 * kCacheUnit, [this] { return resident_units_ * kCacheUnit; }};
+  CacheBudget& budget_ = memory_.caches();
   FakeCache first_{&budget_, &resident_units_};
   FakeCache second_{&budget_, &resident_units_};
 };
@@ -61,36 +64,36 @@ class CacheBudgetTest : public ::testing::Test {
 TEST_F(CacheBudgetTest, CachesUseSpareMemoryAndGiveItBackWithHysteresis) {
   first_.Fill(100);
   EXPECT_EQ(first_.units, 60u);
-  EXPECT_EQ(budget_.memory_limit().UsedBytes(), 10 * kCacheUnit);
-  Allocate(5);
+  EXPECT_EQ(memory_.UsedBytes(), 12 * kCacheUnit);
+  Allocate(3);
   first_.Fill(100);
   EXPECT_EQ(first_.units, 60u);
   Allocate(1);
   first_.Fill(100);
-  EXPECT_EQ(first_.units, 54u);
-  budget_.MakeRoom(50 * kCacheUnit);
-  EXPECT_EQ(first_.units, 4u);
-  budget_.Tick();
+  EXPECT_EQ(first_.units, 56u);
+  ASSERT_EQ(MemoryReservation(&memory_).ReclaimAndResize(50 * kCacheUnit), OkStatus());
+  EXPECT_EQ(first_.units, 6u);
+  memory_.Tick();
   first_.Fill(100);
-  EXPECT_EQ(first_.units, 54u);
+  EXPECT_EQ(first_.units, 56u);
 }
 
 TEST_F(CacheBudgetTest, EvictedBytesCountAsUsedUntilFreedAndAreNotEvictedTwice) {
   first_.Fill(100);
   first_.has_reader = true;
   Allocate(10);
-  budget_.Tick();
+  memory_.Tick();
   EXPECT_EQ(first_.units, 50u);
-  EXPECT_EQ(budget_.memory_limit().UsedBytes(), 30 * kCacheUnit);
+  EXPECT_EQ(memory_.UsedBytes(), 32 * kCacheUnit);
   first_.has_reader = false;
-  budget_.Tick();
-  EXPECT_EQ(budget_.memory_limit().UsedBytes(), 20 * kCacheUnit);
+  memory_.Tick();
+  EXPECT_EQ(memory_.UsedBytes(), 22 * kCacheUnit);
 }
 
 TEST_F(CacheBudgetTest, LeastRecentlyUsedCacheShrinksFirst) {
   first_.Fill(30);
   second_.Fill(30);
-  budget_.Tick();
+  memory_.Tick();
   budget_.RecordUse(first_, /*wants_room=*/false);
   Allocate(35);
   EXPECT_EQ(first_.units, 25u);
@@ -102,7 +105,7 @@ TEST_F(CacheBudgetTest, IdleCacheGivesWayToOneInUse) {
     first_.Fill(100);
     second_.Fill(40);
     budget_.RecordUse(second_, /*wants_room=*/second_.units < 40);
-    budget_.Tick();
+    memory_.Tick();
     if (tick == 100) {
       EXPECT_EQ(second_.units, 0u) << "the first cache is not idle yet";
     }

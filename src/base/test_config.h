@@ -15,9 +15,9 @@ inline constexpr char kTestConfigVariable[] = "VECTRON_TEST_SMALL_THRESHOLDS";
 // Each field replaces or scales a value in the place that it names. The values are in
 // test_config.cc.
 struct TestConfig {
-  uint64_t full_scan_threshold_components;  // index::IndexOptions
+  uint64_t full_scan_threshold_components;  // index::HnswOptions
   uint64_t filtered_scan_cost_factor;       // index/hnsw/search/search_plan.cc
-  uint64_t bulk_backlog_min;                // index::IndexOptions
+  uint64_t bulk_backlog_min;                // index::HnswOptions
   uint64_t bulk_cell_size_min;              // index/hnsw/bulk/candidate_search.cc
   uint64_t train_count_min;                 // index/hnsw/code_store.cc
   uint64_t ivf_list_size_max;               // index::IvfContext
@@ -28,7 +28,7 @@ struct TestConfig {
   double checkpoint_changed_fraction;             // shard::ShardOptions
   std::chrono::seconds compaction_delay_max;      // worker::WorkerOptions
 
-  std::chrono::milliseconds unload_after;  // worker/unloader.cc. Regardless of memory.
+  std::chrono::milliseconds unload_after;  // worker/shard_reclaimer.cc. Regardless of memory.
   uint64_t large_index_bytes;              // shard::ShardOptions
 
   uint64_t flush_threshold_bytes;  // consensus::HostOptions

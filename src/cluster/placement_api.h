@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/ids.h"
 #include "base/json_object.h"
+#include "base/memory_levels.h"
 #include "base/string_map.h"
 #include "model/api_key.h"
 #include "model/cluster_version.h"
@@ -290,11 +291,16 @@ struct NodeResources {
   uint64_t memory_capacity_bytes = 0;  // The usage at which the node rejects writes.
   uint64_t memory_used_bytes = 0;      // By the whole process.
   uint64_t disk_free_bytes = 0;        // Beyond the reserve.
+  // The part of `memory_used_bytes` that unloading idle shards and smaller indexes would free.
+  uint64_t memory_reclaimable_bytes = 0;
 
+  uint64_t memory_required_bytes() const {
+    return memory_used_bytes - std::min(memory_used_bytes, memory_reclaimable_bytes);
+  }
+  // Copying replicas may fill a node up to this level. The rest is for the writes of clients.
+  uint64_t memory_soft_limit_bytes() const { return SoftLimitOf(memory_capacity_bytes); }
   bool is_short_of_memory() const {
-    return memory_capacity_bytes > 0 &&
-           static_cast<double>(memory_used_bytes) >
-               kReshardingMemoryFractionMax * static_cast<double>(memory_capacity_bytes);
+    return memory_capacity_bytes > 0 && memory_required_bytes() >= memory_soft_limit_bytes();
   }
 };
 

@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 #include "base/ids.h"
-#include "base/memory_limit.h"
+#include "base/memory_levels.h"
 #include "base/mutex.h"
 #include "consensus/host.h"
 
@@ -86,7 +86,7 @@ class FailureDetector {
     return {'m', static_cast<char>(pressure)};
   }
   // Every host repeatedly reports how much more memory it can use for new data
-  // (MemoryLimit::GrowthBytesLeft). Expires like PressureMessage.
+  // (MemoryGovernor::GrowthBytesLeft). Expires like PressureMessage.
   static std::string MemoryLeftMessage(uint64_t bytes) { return "g" + std::to_string(bytes); }
   // Sent before those two while a host has no memory left, but expects to free some. Expires like
   // PressureMessage.

@@ -13,11 +13,14 @@
 #include "base/error.h"
 #include "base/fair_executor.h"
 #include "base/ids.h"
-#include "base/memory_limit.h"
 #include "base/metrics.h"
 #include "base/runtime.h"
 #include "consensus/state_machine.h"
 #include "consensus/transport.h"
+
+namespace vectron {
+class MemoryGovernor;
+}  // namespace vectron
 
 namespace vectron::consensus {
 
@@ -153,8 +156,8 @@ struct HostEnvironment {
   Runtime* runtime = nullptr;
   Transport* transport = nullptr;  // May be null if every group has one voter.
   MetricsRegistry* metrics = nullptr;
-  LogFileSystem* file_system = nullptr;  // For the log. Null selects the real file system.
-  const MemoryLimit* memory = nullptr;   // Null means no limit.
+  LogFileSystem* file_system = nullptr;    // For the log. Null selects the real file system.
+  const MemoryGovernor* memory = nullptr;  // Null means no limit.
 };
 
 // Multi-Raft host that runs all Raft groups of one node. Thread-safe.

@@ -8,6 +8,7 @@ namespace vectron::index {
 
 Index::Index(std::shared_ptr<IndexContext> context, const SavedIndex& saved)
     : cursor(saved.cursor),
+      reservation(context->memory),
       context_(std::move(context)),
       definition_(saved.definition),
       key_(definition_.SerializeAsString()),

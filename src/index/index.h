@@ -11,10 +11,9 @@
 #include <string_view>
 #include <vector>
 
-#include "base/cache_budget.h"
 #include "base/error.h"
 #include "base/ids.h"
-#include "base/memory_limit.h"
+#include "base/memory_governor.h"
 #include "base/mutex.h"
 #include "base/runtime.h"
 #include "index/common/checkpoint_policy.h"
@@ -43,10 +42,10 @@ class IndexContext {
   // Returns an unused path in the shard's index directory, which ends with `suffix`. Returns
   // DISK_FULL if the disk has less than `expected_bytes` free. Thread-safe.
   virtual StatusOr<IndexFilePtr> NewFile(std::string_view suffix, uint64_t expected_bytes) = 0;
+  CacheBudget* caches() const { return memory != nullptr ? &memory->caches() : nullptr; }
 
   Runtime* runtime = nullptr;
-  MemoryLimit* memory = nullptr;        // Null means unlimited.
-  CacheBudget* cache_budget = nullptr;  // Null means unlimited.
+  MemoryGovernor* memory = nullptr;  // Null means unlimited.
   // These cache pages of index files. The first has a fixed size. The second grows into the memory
   // that nothing else needs, and may be null.
   std::shared_ptr<PageCache> pages;
@@ -249,6 +248,9 @@ class Index : public std::enable_shared_from_this<Index> {
   std::atomic<bool> is_claimed{false};
   std::atomic<bool> is_replaced{false};  // The shard has put another index in its place.
   std::atomic<bool> was_used{false};     // A read has used it since the shard last cleared this.
+  // While the index is behind, this is the memory that it still needs to become current. The shard
+  // resizes it between steps. A Load that allocates much reports its progress to it.
+  MemoryReservation reservation;
 
  protected:
   const std::shared_ptr<IndexContext> context_;

@@ -69,7 +69,7 @@ class SlotIndex : public Index, private Index::Reader {
   // Returns the structure that the checkpoint at `path` contains, or an empty one if `path` is
   // null.
   virtual StatusOr<std::unique_ptr<Structure>> Open(std::shared_ptr<const FieldVectors> vectors,
-                                                    const std::string* path) const = 0;
+                                                    const std::string* path) = 0;
   // Completes the loading of a checkpoint. After an error, the index is built from the store.
   virtual Status FinishLoad(const FieldVectors&) { return OkStatus(); }
 

@@ -418,6 +418,8 @@ struct ShardStats {
   uint64_t writes_per_second = 0;
   // The vector fields that an IVF index serves. In a sum, each appears once for each such shard.
   std::vector<std::string> ivf_fields = {};
+  // The part of `index_bytes` that the replica would save with the smallest kinds of index.
+  uint64_t shrinkable_index_bytes = 0;
 };
 
 }  // namespace vectron

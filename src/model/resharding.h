@@ -47,10 +47,6 @@ namespace vectron {
 // sends them after the seal.
 inline constexpr uint64_t kFeedLagMax = 1'000;
 
-// A resharding may fill a node up to this fraction of the memory that data can use. The rest is for
-// clients, whose writes must not fail because of it.
-inline constexpr double kReshardingMemoryFractionMax = 0.9;
-
 // The STALE_EPOCH error of a sealed source. A write that gets it was not applied by this attempt.
 inline Status SealedError() {
   return MakeError(Reason::kStaleEpoch, "the shard has been split or merged",

@@ -174,13 +174,13 @@ void ClusterView::AddShard(const cluster::CollectionInfo& collection,
   group.replicas.reserve(shard.replicas.size());
   const auto grow_to = [&size = group.footprint](const Footprint& other) {
     size = {std::max(size.memory_bytes, other.memory_bytes),
-            std::max(size.disk_bytes, other.disk_bytes)};
+            std::max(size.disk_bytes, other.disk_bytes),
+            std::max(size.memory_bytes_min, other.memory_bytes_min)};
   };
   for (const cluster::ShardReplica& info : shard.replicas) {
     const Replica& replica =
         group.replicas.emplace_back(MakeReplica(info, liveness, now, options, group.group));
-    if (replica.report != nullptr)
-      grow_to({replica.report->stats.index_bytes, replica.report->stats.store_bytes});
+    if (replica.report != nullptr) grow_to(Footprint::Of(replica.report->stats));
     const bool is_leader = replica.live && replica.report != nullptr && replica.report->is_leader;
     // If two replicas claim leadership, the one with the lower term is stale.
     if (is_leader && (!group.leader.has_value() || group.leader->term < replica.report->term)) {
@@ -216,10 +216,13 @@ void ClusterView::AddLoads(const Group& group) {
       const bool is_joining = replica.info.state == cluster::ReplicaState::kJoining;
       node.joining_count += is_joining ? 1 : 0;
       if (!is_joining && !group.is_target()) continue;
-      const ShardStats received = replica.report != nullptr ? replica.report->stats : ShardStats();
+      const Footprint received =
+          replica.report != nullptr ? Footprint::Of(replica.report->stats) : Footprint();
       const Footprint& size = group.footprint;
-      node.incoming += {size.memory_bytes - std::min(size.memory_bytes, received.index_bytes),
-                        size.disk_bytes - std::min(size.disk_bytes, received.store_bytes)};
+      node.incoming +=
+          {size.memory_bytes - std::min(size.memory_bytes, received.memory_bytes),
+           size.disk_bytes - std::min(size.disk_bytes, received.disk_bytes),
+           size.memory_bytes_min - std::min(size.memory_bytes_min, received.memory_bytes_min)};
     }
   }
 }

@@ -32,17 +32,25 @@ struct ClusterViewOptions {
 
 // What one replica of a shard takes.
 struct Footprint {
+  static Footprint Of(const ShardStats& stats) {
+    return {stats.index_bytes, stats.store_bytes,
+            stats.index_bytes - std::min(stats.index_bytes, stats.shrinkable_index_bytes)};
+  }
+
   uint64_t memory_bytes = 0;  // Of its vector and payload indexes.
   uint64_t disk_bytes = 0;
+  uint64_t memory_bytes_min = 0;  // With the smallest kinds of index that its settings allow.
 
   Footprint& operator+=(const Footprint& other) {
     memory_bytes += other.memory_bytes;
     disk_bytes += other.disk_bytes;
+    memory_bytes_min += other.memory_bytes_min;
     return *this;
   }
   Footprint Times(double factor) const {
     return {static_cast<uint64_t>(factor * static_cast<double>(memory_bytes)),
-            static_cast<uint64_t>(factor * static_cast<double>(disk_bytes))};
+            static_cast<uint64_t>(factor * static_cast<double>(disk_bytes)),
+            static_cast<uint64_t>(factor * static_cast<double>(memory_bytes_min))};
   }
 };
 

@@ -17,7 +17,7 @@ NodeSelector::NodeSelector(const ClusterView& view, const Limits& limits)
   }
 }
 
-bool NodeSelector::HasRoom(const Footprint& footprint, size_t node) const {
+bool NodeSelector::HasRoom(const Footprint& footprint, size_t node, Room room) const {
   // For payload indexes, buffers, and growth while the data is copied.
   constexpr double kMargin = 1.35;
   const cluster::NodeResources& resources = view_->nodes()[node].resources;
@@ -26,10 +26,12 @@ bool NodeSelector::HasRoom(const Footprint& footprint, size_t node) const {
   }
   Footprint needed = incoming_[node];
   needed = (needed += footprint).Times(kMargin);
+  const uint64_t memory_bytes = room == Room::kSpare
+                                    ? resources.memory_used_bytes + needed.memory_bytes
+                                    : resources.memory_required_bytes() + needed.memory_bytes_min;
   // The disk holds the data twice for a while: in the store, and in the log or a snapshot.
   return 2 * needed.disk_bytes <= resources.disk_free_bytes &&
-         static_cast<double>(resources.memory_used_bytes + needed.memory_bytes) <=
-             kReshardingMemoryFractionMax * static_cast<double>(resources.memory_capacity_bytes);
+         memory_bytes <= resources.memory_soft_limit_bytes();
 }
 
 bool NodeSelector::IsReceiving(size_t node) const {
@@ -43,7 +45,7 @@ bool NodeSelector::CanHost(const ClusterView::Group& group, size_t node) const {
   if (limits_.require_confirmed_alive && (!entry.alive || entry.has_resource_alarm)) return false;
   if (group.ReadReplicaOn(node) != nullptr) return group.ReadReplicaOn(node)->live;
   if (!group.is_placement() && replica_counts_[node] >= limits_.replicas_max) return false;
-  if (!HasRoom(group.footprint, node)) return false;
+  if (!HasRoom(group.footprint, node, room_)) return false;
   const auto is_on_node = [&](const ClusterView::Replica& replica) { return replica.node == node; };
   if (std::any_of(group.replicas.begin(), group.replicas.end(), is_on_node)) return false;
   // A tombstone means that the node has not yet deleted an earlier replica of this group. The node
@@ -84,7 +86,7 @@ std::optional<size_t> NodeSelector::Select(const ClusterView::Group& group,
                                            const std::vector<size_t>& others,
                                            const std::function<bool(size_t node)>& is_allowed) {
   std::optional<size_t> best;
-  std::tuple<int, bool, bool, bool, size_t, uint64_t> best_cost;
+  std::tuple<int, bool, bool, bool, size_t, bool, uint64_t> best_cost;
   for (size_t node = 0; node < replica_counts_.size(); ++node) {
     if (!CanHostNow(group, node) || std::find(others.begin(), others.end(), node) != others.end()) {
       continue;
@@ -95,6 +97,7 @@ std::optional<size_t> NodeSelector::Select(const ClusterView::Group& group,
     const std::tuple cost(liveness_rank, entry.has_resource_alarm,
                           group.ReadReplicaOn(node) == nullptr, group.Reserves(entry),
                           SharedLabelCount(node, others),
+                          !HasRoom(group.footprint, node, Room::kSpare),
                           loads_[node] + view_->LoadOf(group.footprint, node));
     if (best.has_value() && best_cost <= cost) continue;
     best = node;

@@ -22,7 +22,19 @@ class NodeSelector {
     bool require_confirmed_alive = true;
   };
 
+  // How much memory a node must have for a new replica.
+  enum class Room : uint8_t {
+    // Enough after it has reclaimed what it can, and with the replica's smallest indexes. This is
+    // for
+    // replicas that must be placed, such as the replacement of a lost one.
+    kMinimum,
+    // Enough without slowing anything down. This is for changes that are only improvements.
+    kSpare,
+  };
+
+  // It starts with Room::kMinimum.
   NodeSelector(const ClusterView& view, const Limits& limits);
+  void set_room(Room room) { room_ = room; }
 
   // Selects a node for a new replica of `group` and, if the group is a shard, calls OnAdded.
   // `others` lists the nodes that host or will host the group's other replicas.
@@ -32,6 +44,7 @@ class NodeSelector {
   // - nodes with a read replica of the group, which needs no copying
   // - nodes that are not reserved for read replicas
   // - the fewest labels (failure domains, such as zone or rack) shared with `others`
+  // - nodes that have Room::kSpare
   // - the lowest load, with the new replica
   // - the lowest index
   std::optional<size_t> Select(const ClusterView::Group& group, const std::vector<size_t>& others,
@@ -57,10 +70,11 @@ class NodeSelector {
   void OnRemoved(const ClusterView::Group& group, size_t node);
 
  private:
-  bool HasRoom(const Footprint& footprint, size_t node) const;
+  bool HasRoom(const Footprint& footprint, size_t node, Room room) const;
 
   const ClusterView* view_;
   Limits limits_;
+  Room room_ = Room::kMinimum;
   std::vector<size_t> replica_counts_;
   std::vector<size_t> joining_counts_;
   std::vector<uint64_t> loads_;

@@ -32,8 +32,7 @@ std::vector<size_t> PlanExistingReadReplicas(const ClusterView& view,
     const ClusterView::Node& node = view.nodes()[replica.node];
     // The leader accepts writes whether a read replica has memory for them or not. So it gives way
     // before its node is full, which would stop the writes of the node's voters.
-    const bool is_crowding =
-        node.resources.memory_used_bytes > node.resources.memory_capacity_bytes / 20 * 19;
+    const bool is_crowding = node.resources.is_short_of_memory();
     if (replica.needs_replacement || is_crowding || !MayHostReadReplica(node, group) ||
         kept.size() == config.count) {
       change->add_remove_read_replicas(replica.info.replica.value());

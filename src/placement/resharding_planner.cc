@@ -421,6 +421,9 @@ class CollectionPlanner {
     replica_count = std::min<size_t>(replica_count, collection_.config.replication_factor);
 
     NodeSelector selector = selector_;  // Kept only if all targets fit.
+    const bool is_requested =
+        collection_.requested_shard_count != 0 || shards_.size() < collection_.config.shard_count;
+    if (is_requested) selector.set_room(NodeSelector::Room::kMinimum);
     for (const Group& source : wish.sources) {
       for (const Replica& replica : source.replicas) selector.OnRemoved(source, replica.node);
     }
@@ -452,6 +455,7 @@ class CollectionPlanner {
       placements.push_back(WithLeaderFirst(view_, nodes, &leader_counts));
     }
     selector_ = selector;
+    selector_.set_room(NodeSelector::Room::kSpare);
     *plan_.update.add_begun() =
         commands::BeginResharding(collection_, sources, wish.ranges, placements, start_index);
     return "";

@@ -80,6 +80,7 @@ class Planner {
     ForEachIdleGroup(options_.repairs_max, &Planner::Resize);
     ForEachIdleGroup(options_.repairs_max, &Planner::MoveOffDrainingNode);
     ForEachIdleGroup(options_.rebalance_moves_max, &Planner::SpreadAcrossFailureDomains);
+    selector_.set_room(NodeSelector::Room::kSpare);
     PlanReshardings(view_, options_.reshardings_max, changing_groups_, &selector_, &plan_);
     for (const pb::BeginResharding& begun : plan_.update.begun()) {
       for (const uint64_t source : begun.sources())

@@ -12,7 +12,7 @@ namespace vectron::server {
 struct FileBudget {
   size_t connections_max = 0;    // per interface (REST, gRPC)
   int store_open_files_max = 0;  // total over all stores
-  size_t shard_count_max = 0;
+  size_t shard_count_max = 0;    // that are loaded at the same time
 
   static FileBudget Of(uint64_t open_files_max, size_t connections_requested);
 };

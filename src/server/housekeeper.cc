@@ -59,11 +59,10 @@ double CpuSeconds() {
 
 }  // namespace
 
-Housekeeper::Housekeeper(Runtime* runtime, CacheBudget* cache_budget, MetricsRegistry* metrics)
+Housekeeper::Housekeeper(Runtime* runtime, MemoryGovernor* memory, MetricsRegistry* metrics)
     : start_(runtime->Now()),
       clock_(runtime),
-      cache_budget_(*cache_budget),
-      memory_(cache_budget->memory_limit()),
+      memory_(*memory),
       used_bytes_(
           AddGauge(metrics, "vectron_memory_used_bytes", "Memory that counts against the limit")),
       cached_bytes_(AddGauge(metrics, "vectron_memory_cached_bytes",
@@ -80,8 +79,8 @@ Housekeeper::Housekeeper(Runtime* runtime, CacheBudget* cache_budget, MetricsReg
       open_files_(AddGauge(metrics, "vectron_process_open_files", "Open file descriptors")),
       uptime_seconds_(
           AddGauge(metrics, "vectron_process_uptime_seconds", "Time since the process started")),
-      cache_task_(runtime, {.name = "cache-budget", .period = CacheBudget::kTickPeriod},
-                  [this] { cache_budget_.Tick(); }),
+      memory_task_(runtime, {.name = "memory", .period = MemoryGovernor::kTickPeriod},
+                   [this] { memory_.Tick(); }),
       task_(runtime,
             {.name = "housekeeper",
              .period = kInterval,
@@ -112,7 +111,7 @@ void Housekeeper::CheckMemoryPressure() {
                      memory_.limit_bytes() >> 20, is_full ? "rejected" : "accepted again");
   }
   used_bytes_.Set(static_cast<double>(used));
-  cached_bytes_.Set(static_cast<double>(cache_budget_.cached_bytes()));
+  cached_bytes_.Set(static_cast<double>(memory_.caches().cached_bytes()));
   pressure_.Set(static_cast<int>(pressure));
 }
 

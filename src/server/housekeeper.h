@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "base/cache_budget.h"
+#include "base/memory_governor.h"
 #include "base/metrics.h"
 #include "base/periodic_task.h"
 #include "base/runtime.h"
@@ -13,11 +13,11 @@ namespace vectron::server {
 // Runs process-wide maintenance on its own thread: updates the vectron_process_* metrics (memory,
 // CPU time, open files) and returns free heap memory to the operating system. A bulk load leaves
 // hundreds of megabytes of free heap, which would otherwise stay resident indefinitely. A second
-// thread, of normal priority, keeps the caches within their budget.
+// thread, of normal priority, calls MemoryGovernor::Tick.
 class Housekeeper {
  public:
   // The arguments are not owned and must outlive this object.
-  Housekeeper(Runtime* runtime, CacheBudget* cache_budget, MetricsRegistry* metrics);
+  Housekeeper(Runtime* runtime, MemoryGovernor* memory, MetricsRegistry* metrics);
 
  private:
   void Run();
@@ -27,8 +27,7 @@ class Housekeeper {
 
   const TimePoint start_;
   const Clock* const clock_;
-  CacheBudget& cache_budget_;
-  const MemoryLimit& memory_;
+  MemoryGovernor& memory_;
   prometheus::Gauge& used_bytes_;
   prometheus::Gauge& cached_bytes_;
   prometheus::Gauge& pressure_;
@@ -41,7 +40,7 @@ class Housekeeper {
   size_t baseline_free_bytes_ = 0;
   double baseline_resident_bytes_ = 0;
   uint64_t run_count_ = 0;
-  PeriodicTask cache_task_;
+  PeriodicTask memory_task_;
   PeriodicTask task_;  // declared last because it uses the other members
 };
 

@@ -68,7 +68,7 @@ uint64_t MemoryLimitOf(const ServeConfig& config) {
 // Lowers the request and response size limits to fit the memory limit. Even a node that is full of
 // data must parse a request before it can reject it. The largest request must therefore fit into
 // the part of the memory limit that stored data may not use.
-ServeConfig FitLimitsToMemory(ServeConfig config, const MemoryLimit& memory) {
+ServeConfig FitLimitsToMemory(ServeConfig config, const MemoryGovernor& memory) {
   memory.ClampToFraction(&config.limits.request_bytes_max, kQueueDivisor);
   memory.ClampToFraction(&config.limits.response_bytes_max, kQueueDivisor);
   memory.ClampToFraction(&config.limits.total_request_memory_bytes_max, kRequestMemoryDivisor);
@@ -83,7 +83,7 @@ ServeConfig FitLimitsToMemory(ServeConfig config, const MemoryLimit& memory) {
 }
 
 consensus::HostOptions HostOptionsOf(const ServeConfig& config, const DataDir& dir, NodeId self,
-                                     const MemoryLimit& memory, uint64_t seed) {
+                                     const MemoryGovernor& memory, uint64_t seed) {
   consensus::HostOptions options;
   options.self = self;
   options.dir = dir.raft_path();
@@ -101,20 +101,18 @@ consensus::HostOptions HostOptionsOf(const ServeConfig& config, const DataDir& d
   return options;
 }
 
-PlacementMember::Options MemberOptionsOf(const ServeConfig& config, const DataDir& dir,
-                                         const FileBudget& files) {
+PlacementMember::Options MemberOptionsOf(const ServeConfig& config, const DataDir& dir) {
   PlacementMember::Options options;
   options.data_dir = dir.path();
   options.versions = config.versions();
   options.placement.dir = dir.placement_path();
-  options.placement.replicas_per_worker_max = files.shard_count_max;
   options.placement.default_replication_factor =
       static_cast<uint32_t>(config.default_replication_factor);
   return options;
 }
 
 worker::WorkerOptions WorkerOptionsOf(const ServeConfig& config, const DataDir& dir,
-                                      const FileBudget& files, const MemoryLimit& memory) {
+                                      const FileBudget& files, const MemoryGovernor& memory) {
   worker::WorkerOptions options;
   options.dir = dir.shards_path();
   options.quarantine_dir = dir.quarantine_path();
@@ -170,13 +168,13 @@ bool IsStatelessGateway(const ServeConfig& config) {
 
 Node::Node(Runtime* runtime, const ServeConfig& config, const DataDir* dir)
     : runtime_(runtime),
-      cache_budget_(MemoryLimitOf(config)),
+      memory_(MemoryLimitOf(config)),
       config_(FitLimitsToMemory(config, memory_)),
       dir_(dir),
       is_stateless_(IsStatelessGateway(config)),
       file_budget_(FileBudget::Of(OpenFilesMax(), config.limits.connections_max)),
       metrics_(std::make_unique<MetricsRegistry>()),
-      housekeeper_(std::make_unique<Housekeeper>(runtime_, &cache_budget_, metrics_.get())),
+      housekeeper_(std::make_unique<Housekeeper>(runtime_, &memory_, metrics_.get())),
       ready_gauge_(prometheus::BuildGauge()
                        .Name("vectron_ready")
                        .Help("1 while /readyz reports ready")
@@ -379,11 +377,11 @@ Status Node::Open() {
   time_file_ = std::make_unique<TimeFile>(dir_->path(), runtime_, BootId());
   VECTRON_ASSIGN_OR_RETURN(generation_, GenerationFile::Open(dir_->path(), runtime_));
   local_status_ = std::make_unique<LocalStatus>(identity_.node, runtime_, host_.get());
-  VECTRON_RETURN_IF_ERROR(
-      MaybeRecoverPlacement(config_, MemberOptionsOf(config_, *dir_, file_budget_).placement,
-                            {runtime_, host_.get(), metrics_.get()}, network_.get(), &identity_));
+  VECTRON_RETURN_IF_ERROR(MaybeRecoverPlacement(config_, MemberOptionsOf(config_, *dir_).placement,
+                                                {runtime_, host_.get(), metrics_.get()},
+                                                network_.get(), &identity_));
   placement_ = std::make_unique<PlacementMember>(
-      MemberOptionsOf(config_, *dir_, file_budget_),
+      MemberOptionsOf(config_, *dir_),
       PlacementMember::Environment{
           {runtime_, host_.get(), metrics_.get(),
            [channels = network_->channels()](const auto& address, Deadline deadline, auto done) {
@@ -428,7 +426,6 @@ Status Node::Open() {
            .on_generation_acknowledged =
                [this](const auto& acknowledged) { generation_->OnAcknowledged(acknowledged); },
            .memory = &memory_,
-           .cache_budget = &cache_budget_,
            .find_peer = [this](NodeId node) { return network_->workers()->Find(node); },
            .saved_time_revision = [this] { return time_file_->saved_revision(); },
            .save_map = [this](const cluster::ClusterMapPtr& map) { SaveMap(map); }}));
@@ -668,7 +665,7 @@ Status Node::ListenAll() {
       file_budget_.shard_count_max < placement::PlacementOptions().replicas_per_worker_max) {
     VECTRON_LOG_WARN(
         "this process may only have {} files open, which limits it to {} connections per interface "
-        "and {} shards; raise the limit with ulimit -n",
+        "and {} loaded shards; raise the limit with ulimit -n",
         OpenFilesMax(), file_budget_.connections_max, file_budget_.shard_count_max);
   }
   const Budget::Options decode_budget{.memory_bytes_max = config_.limits.request_memory_bytes_max,

@@ -8,8 +8,8 @@
 
 #include "auth/access_control.h"
 #include "base/budget.h"
-#include "base/cache_budget.h"
 #include "base/error.h"
+#include "base/memory_governor.h"
 #include "base/metrics.h"
 #include "base/mutex.h"
 #include "base/runtime.h"
@@ -187,8 +187,7 @@ class Node {
   StatusOr<std::string> Readiness() const;
 
   Runtime* const runtime_;
-  CacheBudget cache_budget_;
-  MemoryLimit& memory_ = cache_budget_.memory_limit();
+  MemoryGovernor memory_;
   const ServeConfig config_;  // its request limits are adjusted to fit within memory_
   const DataDir* const dir_;
   const bool is_stateless_;

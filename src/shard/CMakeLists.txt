@@ -5,7 +5,6 @@ vectron_library(vectron_shard
     apply/scan_bytes.cc
     apply/write_outcome.cc
     apply/write_stage.cc
-    background_runner.cc
     index/batch_wait_policy.cc
     index/index_definition.cc
     index/index_directory.cc

@@ -33,12 +33,30 @@ struct ShardUsage {
   bool has_vectors_in_memory = false;  // A search reads none from the store.
 };
 
-// The memory of the dense fields whose kind of index the node may choose (ADR 96).
-struct IndexChoices {
-  uint64_t graph_bytes = 0;        // Of the graphs that an IVF index could replace.
-  uint64_t saved_graph_bytes = 0;  // That graphs would take in the place of the IVF indexes.
-  bool is_moving_to_ivf = false;
-  bool is_moving_to_graph = false;
+// Which kind of index a replica should use for the fields whose settings leave that open (ADR 96).
+enum class IndexSize : uint8_t {
+  kFastest,
+  kSmallest,  // The old indexes serve until the new ones are built.
+  // The old indexes are dropped first. That frees their memory, but searches have to wait.
+  kSmallestAtOnce,
+};
+
+// The memory of a shard's indexes, and how other kinds of index would change it. All are estimates.
+struct IndexSizes {
+  IndexSizes& operator+=(const IndexSizes& other) {
+    memory_bytes += other.memory_bytes;
+    shrinkable_bytes += other.shrinkable_bytes;
+    growth_bytes += other.growth_bytes;
+    is_shrinking |= other.is_shrinking;
+    is_growing |= other.is_growing;
+    return *this;
+  }
+
+  uint64_t memory_bytes = 0;
+  uint64_t shrinkable_bytes = 0;  // What IndexSize::kSmallest would save.
+  uint64_t growth_bytes = 0;      // What IndexSize::kFastest would add.
+  bool is_shrinking = false;      // A smaller kind of index is being built.
+  bool is_growing = false;        // A faster kind of index is being built.
 };
 
 }  // namespace vectron::shard

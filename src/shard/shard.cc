@@ -38,6 +38,10 @@ constexpr std::chrono::minutes kStoreRecoveryTimeout{1};
 // Saving the postings flushes the store, so it happens at most this often.
 constexpr std::chrono::milliseconds kSavePeriod{10'000};
 constexpr int kReadAttemptsMax = 5;
+// Inserting this many vectors into a graph takes up to tens of milliseconds.
+constexpr size_t kVectorsPerStep = 64;
+constexpr std::chrono::milliseconds kOptimizerPauseMin{5};
+constexpr std::chrono::milliseconds kOptimizerPauseMax{500};
 
 // Whether the disk has the space to open the shard again and replay its log. Until it has, the open
 // store at least serves reads. The test write detects quotas, which the free space does not show.
@@ -65,6 +69,8 @@ uint64_t UnindexedCountMax(const VectorConfig& config, const ShardOptions& optio
       1, static_cast<uint64_t>(static_cast<double>(scan_time_max.count()) / scan_ns));
 }
 
+using Job = Scheduler::Job;
+using Priority = Scheduler::Priority;
 using User = ShardLoader::User;
 
 // Returns a part of the shard's StoreState, without loading the shard.
@@ -73,14 +79,6 @@ Part StoredPart(const ShardLoader& loader, Part StoreState::*part) {
   const ShardLoader::Current now = loader.current();
   if (now.state == nullptr) return now.summary->state.*part;
   return now.state->view()->state.*part;
-}
-
-Status LoadingError(const Status& last_attempt) {
-  CoverageMark("read_deferred_for_load");
-  if (ReasonOf(last_attempt) != Reason::kMemoryFull)
-    return RecoveringError("this replica is being loaded into memory");
-  return RecoveringError("this replica cannot be loaded until others are idle: " +
-                         std::string(last_attempt.message()));
 }
 
 bool IsFillDurable(const ShardState& state) {
@@ -104,37 +102,17 @@ Shard::Shard(ShardOptions options, ShardEnvironment environment, StateDirectory 
       loader_(std::make_unique<ShardLoader>(&options_, &environment_)),
       applier_(std::make_unique<Applier>(options_, &writes_)),
       directory_(std::move(directory)),
-      flushes_(environment_.background,
-               [this] {
-                 Flush();
-                 return false;
-               }),
-      saves_(environment_.background,
-             [this] {
-               SaveDueIndexes();
-               return false;
-             }),
-      quantiles_(environment_.background,
-                 [this] {
-                   UpdateHashQuantiles();
-                   return false;
-                 }),
-      indexer_(
-          environment_.foreground != nullptr ? environment_.foreground : environment_.background,
-          [this] {
-            const ShardLoader::Current now = loader_->current();
-            return now.has_indexes() && DoIndexerWork(*now.state);
-          }),
-      loads_(environment_.loads != nullptr ? environment_.loads : environment_.background, [this] {
-        // A fault is recorded in CorruptionStatus. Anything else is tried again when needed.
-        Load(Residency::kLoaded).IgnoreError();
-        return false;
-      }) {}
+      indexer_(environment_.scheduler.get(), Priority::kHigh, [this] { return IndexerStep(); }),
+      optimizer_(
+          environment_.scheduler.get(), Priority::kLow, [this] { return OptimizerStep(); },
+          Job::Threads::kAll),
+      saver_(environment_.scheduler.get(), Priority::kDisk, [this] { return Save(); }),
+      flusher_(environment_.scheduler.get(), Priority::kDisk, [this] { return Flush(); }) {}
 
 StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
                                              const ShardEnvironment& environment) {
   VECTRON_CHECK(environment.runtime != nullptr && environment.resources != nullptr &&
-                environment.background != nullptr && environment.pages != nullptr);
+                environment.scheduler != nullptr && environment.pages != nullptr);
   VECTRON_ASSIGN_OR_RETURN(StateDirectory directory,
                            StateDirectory::Open(options.dir, options.must_exist));
   const bool is_new = directory.is_new();
@@ -157,8 +135,62 @@ StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
 
 void Shard::StartIndexing() const {
   const ShardLoader::Current now = loader_->current();
-  if (now.has_changes) loads_.Start();
-  if (now.state != nullptr && now.has_indexes() && HasWorkForIndexer(*now.state)) indexer_.Start();
+  if (now.has_indexes() ? HasWorkForIndexer(*now.state) : now.needs_load()) indexer_.Wake();
+  if (now.has_indexes()) StartOptimizing();
+}
+
+void Shard::AwaitIndexes() const {
+  loader_->MarkAwaited();
+  indexer_.Wake();
+}
+
+Status Shard::DeferUntilLoaded() const {
+  CoverageMark("read_deferred_for_load");
+  AwaitIndexes();
+  const Status last_attempt = loader_->index_load_status();
+  if (ReasonOf(last_attempt) != Reason::kMemoryFull)
+    return RecoveringError("this replica is being loaded into memory");
+  return RecoveringError("this replica cannot be loaded until others are idle: " +
+                         std::string(last_attempt.message()));
+}
+
+// A fault is recorded in CorruptionStatus. After any other error, the next Tick tries again.
+Duration Shard::IndexerStep() const {
+  const ShardLoader::Current now = loader_->current();
+  if (now.has_indexes()) {
+    const bool had_work = HasWorkForIndexer(*now.state);
+    const bool has_more = DoIndexerWork(*now.state);
+    if (had_work) StartOptimizing();  // An index may have become current.
+    return has_more ? Job::kAtOnce : Job::kIdle;
+  }
+  if (!now.needs_load()) return Job::kIdle;
+  const StatusOr<ShardLoader::Current> opened = loader_->OpenStore(User::kBackground);
+  const StatusOr<bool> is_loaded =
+      opened.ok() ? loader_->LoadIndexesStep(*opened) : opened.status();
+  if (is_loaded.value_or(false)) StartOptimizing();
+  return is_loaded.ok() ? Job::kAtOnce : Job::kIdle;
+}
+
+void Shard::StartOptimizing() const {
+  optimizer_pause_ = kOptimizerPauseMin;
+  optimizer_.Wake();
+}
+
+// Some work becomes possible without any event, for example when the last search ends that could
+// see a deleted vector. So the job looks again, after pauses that double.
+Duration Shard::OptimizerStep() {
+  if (batch_wait_policy_.ShouldWait(StoredPart(*loader_, &StoreState::hash).point_count,
+                                    backlog().vector_count, environment_.runtime->Now())) {
+    return kOptimizerPauseMin;
+  }
+  if (DoIndexWork(kVectorsPerStep)) {
+    optimizer_pause_ = kOptimizerPauseMin;
+    return Job::kAtOnce;
+  }
+  const Duration pause = optimizer_pause_;
+  if (pause > kOptimizerPauseMax) return Job::kIdle;
+  optimizer_pause_ = std::max<Duration>(2 * pause, kOptimizerPauseMin);
+  return std::max<Duration>(pause, kOptimizerPauseMin);
 }
 
 Shard::~Shard() {
@@ -170,8 +202,7 @@ Shard::~Shard() {
 void Shard::StopBackgroundWork() {
   const std::shared_ptr<ShardState> current = loaded_state();
   if (current != nullptr) current->indexes.context().is_closing = true;
-  for (BackgroundRunner* runner : {&loads_, &indexer_, &saves_, &quantiles_, &flushes_})
-    runner->Stop();
+  for (Job* job : {&indexer_, &optimizer_, &saver_, &flusher_}) job->Stop();
   if (current != nullptr) current->indexes.context().is_closing = false;
 }
 
@@ -197,7 +228,9 @@ std::shared_ptr<ShardState> Shard::loaded_state() const { return loader_->curren
 StatusOr<std::shared_ptr<ShardState>> Shard::Load(Residency residency) const {
   VECTRON_ASSIGN_OR_RETURN(const ShardLoader::Current now, loader_->OpenStore(User::kBackground));
   if (residency != Residency::kLoaded || now.has_indexes()) return now.state;
-  VECTRON_RETURN_IF_ERROR(loader_->LoadIndexes(now));
+  for (bool is_loaded = false; !is_loaded;) {
+    VECTRON_ASSIGN_OR_RETURN(is_loaded, loader_->LoadIndexesStep(now));
+  }
   StartIndexing();
   return now.state;
 }
@@ -221,14 +254,14 @@ Status Shard::CheckWritable(const WriteOp& op) {
                               : current->RecordIfCorrupt(current->database().BackgroundError()));
   if (CountPointsWithVectors(op) == 0) return OkStatus();
   loader_->MarkUsed();
-  const MemoryLimit* const memory = environment_.memory;
-  if (memory == nullptr || loader_->current().has_indexes()) return OkStatus();
+  const MemoryGovernor* const memory = environment_.memory;
+  if (memory == nullptr) return OkStatus();
+  if (const ShardLoader::Current now = loader_->current(); now.has_indexes())
+    return CheckIndexesMayGrow(*now.state);
   const uint64_t bytes = Stats().index_bytes;
-  if (bytes < options_.large_index_bytes ||
-      memory->UsedBytes() + bytes < memory->high_watermark_bytes())
+  if (bytes < options_.large_index_bytes || memory->Fits(bytes, MemoryNeed::kPreferred))
     return OkStatus();
-  loads_.Start();
-  return LoadingError(loader_->index_load_status());
+  return DeferUntilLoaded();
 }
 
 StatusOr<bool> Shard::Unload() {
@@ -237,15 +270,20 @@ StatusOr<bool> Shard::Unload() {
   return loader_->Unload(HashQuantiles());
 }
 
-IndexChoices Shard::index_choices() const {
+IndexSizes Shard::index_sizes() const {
   const ShardLoader::Current now = loader_->current();
-  return now.has_indexes() ? IndexChoicesOf(*now.state) : IndexChoices();
+  if (!now.has_indexes()) return {};
+  IndexSizes sizes = IndexSizesOf(*now.state);
+  sizes.memory_bytes = IndexBytesOf(*now.state);
+  return sizes;
 }
 
-void Shard::ChooseIndexKind(model::IndexSettings::Kind kind) {
-  if (const ShardLoader::Current now = loader_->current(); now.has_indexes())
-    shard::ChooseIndexKind(*now.state, kind);
-  StartIndexing();
+Status Shard::SetIndexSize(IndexSize size) {
+  const ShardLoader::Current now = loader_->current();
+  if (!now.has_indexes()) return OkStatus();
+  const Status status = shard::SetIndexSize(*now.state, size);
+  if (HasWorkForIndexer(*now.state)) indexer_.Wake();
+  return status;
 }
 
 LogIndex Shard::AppliedIndex() const { return StoredPart(*loader_, &StoreState::hash).index; }
@@ -271,9 +309,12 @@ StatusOr<std::vector<consensus::ApplyResult>> Shard::Apply(
   const LogIndex last_write = current.view()->state.last_write;
   auto results = applier_->Apply(current, entries);
   const ReadViewPtr view = current.view();
-  if (view->state.last_write != last_write) loader_->MarkUsed();
-  if (current.filled_at() != filled_at) flushes_.Start();
-  if (NeedsMaintenance(*view)) indexer_.Start();
+  if (view->state.last_write != last_write) {
+    loader_->MarkUsed();
+    StartOptimizing();
+  }
+  if (current.filled_at() != filled_at) flusher_.Wake();
+  if (NeedsMaintenance(*view)) indexer_.Wake();
   if (!now.has_indexes()) {
     loader_->FindUnindexedChanges();
     StartIndexing();
@@ -298,25 +339,29 @@ void Shard::ReclaimMemory() {
   }
 }
 
-void Shard::Flush() const {
-  if (loaded_state() == nullptr && DurableIndex() == AppliedIndex()) return;
+Duration Shard::Flush() const {
+  if (loaded_state() == nullptr && DurableIndex() == AppliedIndex()) return Job::kIdle;
   const std::shared_ptr<ShardState> current = Load(Residency::kStoreOpen).value_or(nullptr);
-  if (current == nullptr) return;
+  if (current == nullptr) return Job::kIdle;
   // RocksDB resumes by itself only after errors that it recognizes as out-of-space errors. Other
   // errors need an explicit call to Resume, which logs the outcome.
-  if (!current->database().BackgroundError().ok())
-    return current->database().Resume().IgnoreError();
-  const Status status = current->database().Flush();
-  if (!status.ok())
+  if (!current->database().BackgroundError().ok()) {
+    current->database().Resume().IgnoreError();
+  } else if (const Status status = current->database().Flush(); !status.ok()) {
     VECTRON_LOG_WARN("shard {}: flush failed: {}", options_.shard.value(), status.ToString());
+  }
+  return Job::kIdle;
 }
 
-void Shard::SaveDueIndexes() const {
+Duration Shard::Save() {
   const std::shared_ptr<ShardState> current = loaded_state();
-  if (current == nullptr) return;
+  if (current == nullptr) return Job::kIdle;
+  if (AreHashQuantilesDue(*current->view())) UpdateHashQuantiles(*current);
+  if (!is_save_due_.exchange(false)) return Job::kIdle;
   const Status status = SaveIndexes(*current, SaveRule::kIfDue);
   if (!status.ok() && ReasonOf(status) != Reason::kCancelled)
     VECTRON_LOG_WARN("shard {}: checkpoint failed: {}", options_.shard.value(), status.ToString());
+  return Job::kIdle;
 }
 
 StatusOr<LogIndex> Shard::SaveSnapshot(const std::string& dir) {
@@ -333,21 +378,17 @@ StatusOr<LogIndex> Shard::SaveSnapshot(const std::string& dir) {
 Status Shard::RestoreSnapshot(const std::string& dir) {
   const std::string context = fmt::format("shard {}: snapshot {}", options_.shard.value(), dir);
   VECTRON_ASSIGN_OR_RETURN(const auto old, Load(Residency::kStoreOpen));
+  loader_->MarkUsed();  // The other shards of the collection must not be unloaded to make room.
   const absl::Cleanup resume = [&old] { old->is_suspended = false; };
-  MemoryLimit* const memory = environment_.memory;
-  VECTRON_ASSIGN_OR_RETURN(const uint64_t bytes, memory ? MemoryBytesOfSnapshot(dir) : 0);
-  if (bytes > 0 && environment_.make_room) environment_.make_room(bytes);
-  if (bytes > 0 && !memory->Fits(bytes)) UnloadDenseIndexes(*old);
-  const Status reserved = bytes > 0 ? memory->Reserve(bytes) : OkStatus();
-  const absl::Cleanup unreserve = [&] {
-    if (bytes > 0 && reserved.ok()) memory->Unreserve(bytes);
-  };
+  VECTRON_ASSIGN_OR_RETURN(const uint64_t bytes, MemoryBytesOfSnapshot(dir));
+  // This only tests whether there is room. The new indexes make their own reservations.
+  if (!MemoryReservation(environment_.memory).ReclaimAndResize(bytes, MemoryNeed::kPreferred).ok())
+    UnloadDenseIndexes(*old);
 
   VECTRON_ASSIGN_OR_RETURN(const std::string path, directory_.PrepareNext());
   const auto install = [&]() -> Status {
     VECTRON_RETURN_IF_ERROR(CloneSnapshot(dir, path));
-    VECTRON_ASSIGN_OR_RETURN(
-        auto next, loader_->OpenWithIndexes(path, ShardState::Mode::kFromSnapshot, reserved));
+    VECTRON_ASSIGN_OR_RETURN(auto next, loader_->OpenSnapshot(path));
     VECTRON_RETURN_IF_ERROR(directory_.SwitchToNext());
     loader_->Install(std::move(next));
     StartIndexing();
@@ -389,10 +430,13 @@ Status Shard::Read(absl::FunctionRef<Status(ShardReader&)> read, std::optional<L
     const std::shared_ptr<ShardState>& current = now.state;
     const bool must_load = !now.has_indexes() && purpose == ReadPurpose::kUse;
     // A long load must not hold up a search thread, nor a read that another replica can serve.
-    const bool is_deferred =
-        must_load && now.summary->stats.index_bytes >= options_.large_index_bytes;
-    // If this fails, the read finds out whether it needs the indexes.
-    if (must_load && !is_deferred) Load(Residency::kLoaded).IgnoreError();
+    bool is_deferred = must_load && now.summary->stats.index_bytes >= options_.large_index_bytes;
+    if (must_load && !is_deferred) {
+      // If the load fails, the read finds out whether it needs the indexes.
+      const Status loaded = Load(Residency::kLoaded).status();
+      if (!loaded.ok()) AwaitIndexes();
+      is_deferred = ReasonOf(loaded) == Reason::kMemoryFull;
+    }
     ReadViewPtr view = current->view();
     const bool is_old = view_index.has_value() && *view_index != view->applied();
     if (is_old) view = current->pinned_views.Find(*view_index);
@@ -406,12 +450,12 @@ Status Shard::Read(absl::FunctionRef<Status(ShardReader&)> read, std::optional<L
       ShardReader reader(&context);
       const Status status = read(reader);
       const bool was_damaged = !status.ok() && ReplaceDamagedIndexes(*current, context.view());
-      if (was_damaged || context.has_missed_index()) (is_deferred ? loads_ : indexer_).Start();
+      if (was_damaged || context.has_missed_index()) must_load ? AwaitIndexes() : indexer_.Wake();
       if (status.ok() && lease != ViewLease::kNone)
         current->pinned_views.Pin(context.shared_view(), lease, environment_.runtime->Now());
       if (status.ok()) return status;
       if (!was_damaged && context.awaited().empty()) return current->RecordIfCorrupt(status);
-      if (is_deferred) return LoadingError(loader_->index_load_status());
+      if (is_deferred) return DeferUntilLoaded();
       if (attempt == kReadAttemptsMax)
         return MakeError(Reason::kUnavailable, std::string(status.message()));
       awaited = context.awaited();
@@ -459,7 +503,7 @@ storage::DatabaseStats Shard::StoreStats() const {
 ShardStats Shard::Stats() const {
   const ShardLoader::Current now = loader_->current();
   ShardStats stats;
-  if (now.has_indexes() || (now.has_changes && now.state != nullptr)) {
+  if (now.has_indexes() || (now.needs_load() && now.state != nullptr)) {
     stats = StatsOf(*now.state);
   } else {
     stats = now.summary->stats;
@@ -488,14 +532,18 @@ std::vector<uint64_t> Shard::HashQuantiles() const {
   return hash_quantiles_;
 }
 
-void Shard::UpdateHashQuantiles() {
-  const std::shared_ptr<ShardState> current = loaded_state();
-  if (current == nullptr) return;
-  const ReadViewPtr view = current->view();
-  if (!current->CheckServeable(*view).ok()) return;
+bool Shard::AreHashQuantilesDue(const ReadView& view) const {
+  if (!loader_->is_multitenant()) return false;
+  MutexLock lock(mutex_);
+  return DiffersByMoreThan(view.state.hash.point_count, point_count_of_quantiles_, /*divisor=*/16);
+}
+
+void Shard::UpdateHashQuantiles(ShardState& state) {
+  const ReadViewPtr view = state.view();
+  if (!state.CheckServeable(*view).ok()) return;
   auto quantiles = TenantTable(view->store.get(), view->snapshot.get())
                        .HashQuantiles(view->store->descriptor()->range);
-  if (!quantiles.ok()) return current->RecordIfCorrupt(quantiles.status()).IgnoreError();
+  if (!quantiles.ok()) return state.RecordIfCorrupt(quantiles.status()).IgnoreError();
   MutexLock lock(mutex_);
   point_count_of_quantiles_ = view->state.hash.point_count;
   hash_quantiles_ = *std::move(quantiles);
@@ -535,18 +583,13 @@ bool Shard::DoIndexWork(size_t count_max) {
   return made_progress;
 }
 
-bool Shard::IsWaitingForBatch() {
-  return batch_wait_policy_.ShouldWait(applied().hash.point_count, backlog().vector_count,
-                                       environment_.runtime->Now());
-}
-
 void Shard::Tick() {
   const ShardLoader::Current loaded = loader_->current();
   const std::shared_ptr<ShardState>& current = loaded.state;
   const TimePoint now = environment_.runtime->Now();
   searches_.Update(now);
   writes_.Update(now);
-  if (loaded.has_changes) loads_.Start();
+  if (loaded.needs_load()) indexer_.Wake();
   if (current == nullptr) {
     store_checked_at_ = now;
     return;
@@ -558,8 +601,10 @@ void Shard::Tick() {
       environment_.memory->Pressure() == MemoryPressure::kCritical) {
     current->pinned_views.DropUpTo(LogIndex(applied.value() - 1));
   }
+  // A cache may have been given room, or searches may have asked for deleted vectors to be removed.
+  if (loaded.has_indexes()) optimizer_.Wake();
   if (!current->CorruptionStatus().ok() || !CheckOnStore(*current, now)) return;
-  if (!IsFillDurable(*current)) flushes_.Start();
+  if (!IsFillDurable(*current)) flusher_.Wake();
   if (!loaded.has_indexes()) return;
 
   const ReadViewPtr view = current->view();
@@ -567,7 +612,7 @@ void Shard::Tick() {
   // Any write may have left a segment with many dead numbers.
   const bool has_writes =
       std::exchange(merged_as_of_, view->state.last_write) != view->state.last_write;
-  if (has_writes || NeedsMaintenance(*view) || HasWorkForIndexer(*current)) indexer_.Start();
+  if (has_writes || NeedsMaintenance(*view) || HasWorkForIndexer(*current)) indexer_.Wake();
 
   bool is_due = false;
   for (const ReadView::Entry& entry : view->indexes)
@@ -576,12 +621,8 @@ void Shard::Tick() {
     next_save_at_ = now + std::min(kSavePeriod, options_.checkpoint_interval);
     is_due |= current->indexes.IsSaveDue();
   }
-  if (is_due) saves_.Start();
-
-  const uint64_t count = view->state.hash.point_count;
-  if (!loader_->is_multitenant()) return;
-  MutexLock lock(mutex_);
-  if (DiffersByMoreThan(count, point_count_of_quantiles_, /*divisor=*/16)) quantiles_.Start();
+  if (is_due) is_save_due_ = true;
+  if (is_due || AreHashQuantilesDue(*view)) saver_.Wake();
 }
 
 bool Shard::CheckOnStore(ShardState& state, TimePoint now) {
@@ -603,9 +644,9 @@ bool Shard::CheckOnStore(ShardState& state, TimePoint now) {
       return false;
     }
   }
-  flushes_.Start();
+  flusher_.Wake();
   // Indexes catch up in memory, so reads work on a full disk.
-  if (HasWorkForIndexer(state)) indexer_.Start();
+  if (HasWorkForIndexer(state)) indexer_.Wake();
   return false;
 }
 

@@ -13,12 +13,12 @@
 
 #include "base/error.h"
 #include "base/mutex.h"
+#include "base/scheduler.h"
 #include "consensus/state_machine.h"
 #include "model/data_ops.h"
 #include "model/view_lease.h"
 #include "model/write_op.h"
 #include "shard/applied_state.h"
-#include "shard/background_runner.h"
 #include "shard/index/batch_wait_policy.h"
 #include "shard/index/declared_indexes.h"
 #include "shard/rate_meter.h"
@@ -33,6 +33,7 @@ namespace vectron::shard {
 class Applier;
 class ShardLoader;
 class ShardReader;
+struct ReadView;
 class ShardState;
 
 // The vectors that are not in a graph yet, which a search scans. Each figure is that of the vector
@@ -48,9 +49,9 @@ struct IndexingBacklog {
 // the *store*, whose write-ahead log is disabled because the Raft log serves as one. The store
 // holds everything. Each index follows it (index/index.h), and can be built again from it.
 //
-// This class only connects the parts, which are in the directories beside it: store/, apply/,
-// index/, read/ and recovery/. ShardState holds what they share. Backups, verification, compaction,
-// expiry and resharding are functions of a Shard in those directories.
+// This class only connects the parts, which are in the directories beside it, and gives their
+// background work to the Scheduler. ShardState holds what the parts share. Backups, verification,
+// compaction, expiry and resharding are functions of a Shard, in maintenance/.
 //
 // An idle shard can be unloaded. Every method still works: those that describe the shard use its
 // summary, and the others load what they need (shard_loader.h).
@@ -85,11 +86,11 @@ class Shard : public consensus::StateMachine {
   // space, and then also receives the results of the entries that were already applied.
   StatusOr<std::vector<consensus::ApplyResult>> Apply(
       std::span<const consensus::CommittedEntry> entries) override;
-  void RequestFlush() override { flushes_.Start(); }
+  void RequestFlush() override { flusher_.Wake(); }
   // Verifies the snapshot as its receiver will. A failure is recorded in CorruptionStatus().
   StatusOr<LogIndex> SaveSnapshot(const std::string& dir) override;
   // If the old and new indexes do not both fit in memory, frees the old ones first. Returns
-  // MEMORY_FULL if the new ones still do not fit, and cannot be IVF indexes instead.
+  // MEMORY_FULL if the new ones still do not fit, not even as the smallest kind of index.
   Status RestoreSnapshot(const std::string& dir) override;
 
   // --- Reads ---
@@ -120,7 +121,9 @@ class Shard : public consensus::StateMachine {
   // Call before accepting a write. Fails if the store rejects writes, for example with DISK_FULL.
   // If the write has vectors, and the indexes are not loaded and would fill the memory, starts
   // loading them and returns UNAVAILABLE. Otherwise the shard could outgrow the node unnoticed.
+  // Such a write also gets UNAVAILABLE if it has to wait for a smaller index (CheckIndexesMayGrow).
   Status CheckWritable(const WriteOp& op);
+
   // Returns CORRUPTION, with the file and offset, once corruption has been detected. Returns
   // UNAVAILABLE after a disk fault, which reopening the shard may resolve. Otherwise OK.
   Status CorruptionStatus() const;
@@ -132,11 +135,9 @@ class Shard : public consensus::StateMachine {
   // Builds the indexes that are missing in the background, and drops those no longer declared.
   void Declare(const DeclaredIndexes& declared);
   IndexingBacklog backlog() const;
-  // Inserts up to `count_max` unindexed vectors into the HNSW graphs and repairs the edges around
-  // deleted vectors. Returns false if there was no work. May run on several threads concurrently.
+  // Calls Index::Optimize for each current index, as the shard's own job of low priority does.
+  // Returns false if there was no work.
   bool DoIndexWork(size_t count_max);
-  // Returns true if DoIndexWork should be put off briefly (see BatchWaitPolicy).
-  bool IsWaitingForBatch();
 
   // --- Memory ---
 
@@ -144,10 +145,11 @@ class Shard : public consensus::StateMachine {
   // Saves the shard and frees all but its summary. Returns false if it is unloaded already, is in
   // use, has failed, or has indexing to do. Calls must not overlap.
   StatusOr<bool> Unload();
-  // Only the graphs of a loaded shard count.
-  IndexChoices index_choices() const;
-  // Replaces the indexes of a loaded shard in the background, except where a setting pins the kind.
-  void ChooseIndexKind(model::IndexSettings::Kind kind);
+  // All sizes are 0 unless the indexes are loaded.
+  IndexSizes index_sizes() const;
+  // If the indexes are loaded, replaces them in the background, except where a setting pins the
+  // kind.
+  Status SetIndexSize(IndexSize size);
 
   // --- Maintenance ---
 
@@ -165,23 +167,36 @@ class Shard : public consensus::StateMachine {
  private:
   Shard(ShardOptions options, ShardEnvironment environment, StateDirectory directory);
 
-  // Starts loading the indexes if they have changes to catch up with, or else the indexer.
+  // Wakes the indexer if the indexes have to be loaded, built or replaced.
   void StartIndexing() const;
+  // Has the indexes loaded and built in the background, even if the request that needs them gives
+  // up.
+  void AwaitIndexes() const;
+  // Calls AwaitIndexes, and returns the error that makes the request try again.
+  Status DeferUntilLoaded() const;
+  // Wakes the optimizer, and has it look for more work a few times if it finds none.
+  void StartOptimizing() const;
+
   // Under critical memory pressure, frees deleted vectors before more entries are applied.
   void ReclaimMemory();
   // Frees the dense indexes without changing any files.
   void UnloadDenseIndexes(ShardState& state) const;
   // Returns whether the store accepts writes.
   bool CheckOnStore(ShardState& state, TimePoint now);
-  void Flush() const;
-  void SaveDueIndexes() const;
-  void UpdateHashQuantiles();
+  // The steps of the jobs. See Scheduler::Job::Step.
+  Duration IndexerStep() const;
+  Duration OptimizerStep();
+  Duration Flush() const;
+  Duration Save();
+  bool AreHashQuantilesDue(const ReadView& view) const;
+  void UpdateHashQuantiles(ShardState& state);
   void StopBackgroundWork();
 
   const ShardOptions options_;
   const ShardEnvironment environment_;
   const std::unique_ptr<ShardLoader> loader_;
   std::atomic<bool> is_scrubbing_{false};  // A pass has begun.
+  std::atomic<bool> is_save_due_{false};
   mutable RateMeter searches_;
   RateMeter writes_;
   BatchWaitPolicy batch_wait_policy_;
@@ -199,11 +214,14 @@ class Shard : public consensus::StateMachine {
   std::vector<uint64_t> hash_quantiles_ ABSL_GUARDED_BY(mutex_);
   uint64_t point_count_of_quantiles_ ABSL_GUARDED_BY(mutex_) = 0;
 
-  BackgroundRunner flushes_;
-  BackgroundRunner saves_;
-  BackgroundRunner quantiles_;
-  mutable BackgroundRunner indexer_;
-  mutable BackgroundRunner loads_;
+  mutable std::atomic<Duration> optimizer_pause_{};  // Its next pause, if it finds no work.
+  // Loads the indexes, lets them catch up, and maintains them.
+  mutable Scheduler::Job indexer_;
+  mutable Scheduler::Job optimizer_;  // Calls DoIndexWork.
+  Scheduler::Job saver_;              // Saves the indexes, and updates the hash quantiles.
+  // Flushes the store. It is a job of its own, because a resharding and the truncation of the Raft
+  // log must not wait for a checkpoint.
+  Scheduler::Job flusher_;
 };
 
 // Like Shard::Read, for a `call` that returns a StatusOr.

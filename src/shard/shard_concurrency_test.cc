@@ -194,29 +194,23 @@ TEST_F(ShardConcurrencyTest, ReadsAreBoundedByAppliedIndex) {
   EXPECT_EQ(stale_count, 0u);
 }
 
-// Reads wait for payload index builds. A build must therefore not run on the background pool, whose
-// threads can starve on a busy machine.
-TEST_F(ShardConcurrencyTest, PayloadIndexBuildDoesNotWaitForBackgroundPool) {
+// Reads wait for payload index builds. A build must therefore not run at low priority, because
+// those threads can starve on a busy machine.
+TEST_F(ShardConcurrencyTest, PayloadIndexBuildDoesNotWaitForWorkOfLowPriority) {
   Start();
   ASSERT_TRUE(Upsert({{PointId(1), {{"", Vector(1)}}, "{\"colour\":\"red\"}"}}).ok());
   MakeDurable();
   Kill();
-  ThreadPool foreground(&SystemRuntime(), {.name = "foreground"});
-  ShardEnvironment environment = Environment();
-  environment.foreground = &foreground;
-  auto opened = Shard::Open(options_, environment);
-  ASSERT_TRUE(opened.ok()) << opened.status();
-  shard_ = *std::move(opened);
-  Replay();
+  Start();
 
   const auto pause = [] { SystemRuntime().SleepFor(std::chrono::milliseconds(1)); };
   std::atomic<bool> is_busy{true};
-  ASSERT_TRUE(background_.TrySubmit([&] {
+  scheduler_->Submit(Scheduler::Priority::kDisk, [&] {
     while (is_busy) pause();
-  }));
+  });
   Declare({.payload = {{"colour", {.type = PayloadType::kKeyword}}}});
   is_busy = false;
-  Kill();  // the shard must be destroyed before the pool
+  AwaitSteps(Scheduler::Priority::kDisk);
 }
 
 TEST_F(ShardConcurrencyTest, AllOperationsRunConcurrently) {

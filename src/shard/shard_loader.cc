@@ -1,6 +1,5 @@
 #include "shard/shard_loader.h"
 
-#include <absl/cleanup/cleanup.h>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -10,8 +9,6 @@
 #include "base/budget.h"
 #include "base/coverage_mark.h"
 #include "base/logging.h"
-#include "index/factory.h"
-#include "shard/state/index_choice.h"
 #include "shard/state/index_stats.h"
 #include "shard/state/indexer.h"
 #include "storage/file_scrub.h"
@@ -22,22 +19,16 @@ namespace {
 constexpr std::chrono::milliseconds kLoaderPollPeriod{1};
 // Monitoring holds a state for microseconds at a time, so Unload waits a little for its end.
 constexpr int kUnloadAttemptsMax = 10;
-// How long requests wait for other shards to become idle and leave memory.
-constexpr std::chrono::seconds kShortageTime{10};
+// How long a shard that was unloaded waits for other shards to become idle and leave memory, before
+// it changes to smaller indexes.
+constexpr std::chrono::seconds kMemoryWait{10};
 
-// Brings the serving dense indexes up to date.
-Status LoadDenseIndexes(ShardState& state) {
-  const Schema schema = state.view()->schema();
-  std::vector<std::string> keys;
-  for (size_t field_number = 0; field_number < schema.size(); ++field_number) {
-    if (!schema.vector(field_number).is_sparse())
-      keys.push_back(FieldIndex(schema, field_number).SerializeAsString());
-  }
-  const Status loaded = CatchUp(state, keys);
+StatusOr<bool> LoadStep(ShardState& state) {
+  const StatusOr<bool> is_loaded = LoadDenseIndexesStep(state);
   // RocksDB's error for a corrupt vector does not name the file, but the verification's does.
-  if (ReasonOf(loaded) == Reason::kCorruption)
+  if (ReasonOf(is_loaded.status()) == Reason::kCorruption)
     VECTRON_RETURN_IF_ERROR(storage::VerifyFiles(state.database()));
-  return loaded;
+  return is_loaded;
 }
 
 Status CheckStoreReachesLog(const std::string& path, LogIndex truncated_index,
@@ -54,63 +45,72 @@ int64_t MillisecondsOf(Duration duration) { return duration / std::chrono::milli
 
 }  // namespace
 
-void ShardLoader::MakeRoom(uint64_t bytes) const {
-  if (environment_.make_room) environment_.make_room(bytes);
+void ShardLoader::MakeRoomForStore() const {
+  if (environment_.memory != nullptr) environment_.memory->MakeRoomForStore();
 }
 
 Status ShardLoader::Open(const std::string& path, ShardState::Mode mode) {
+  const TimePoint begin = environment_.runtime->Now();
   std::optional<SavedSummary> saved = options_.opens_on_demand ? ReadSummary(path) : std::nullopt;
-  std::shared_ptr<ShardState> state;
-  if (!saved.has_value() || !saved->is_current) {
-    VECTRON_RETURN_IF_ERROR(CheckStoreReachesLog(path, options_.truncated_index, environment_));
-    MakeRoom(0);
-  }
-  if (!saved.has_value()) {
-    VECTRON_ASSIGN_OR_RETURN(state, OpenWithIndexes(path, mode));
-    VECTRON_RETURN_IF_ERROR(RemoveSummary(path));
-    Install(std::move(state));
-    return OkStatus();
-  }
-  if (saved->is_current) {
+  Current opened;
+  if (saved.has_value() && saved->is_current) {
     CoverageMark("shard_started_unloaded");
   } else {
-    VECTRON_ASSIGN_OR_RETURN(state, ShardState::Open(path, mode, options_, environment_));
+    VECTRON_RETURN_IF_ERROR(CheckStoreReachesLog(path, options_.truncated_index, environment_));
+    MakeRoomForStore();
+    VECTRON_ASSIGN_OR_RETURN(opened.state, ShardState::Open(path, mode, options_, environment_));
   }
+  Status loaded;
+  if (saved.has_value()) {
+    opened.summary = std::make_shared<const ShardSummary>(std::move(saved->summary));
+  } else {
+    loaded = LoadIndexesOfNewState(*opened.state, begin);
+    if (ReasonOf(loaded) != Reason::kMemoryFull) VECTRON_RETURN_IF_ERROR(loaded);
+    VECTRON_RETURN_IF_ERROR(RemoveSummary(path));
+    if (loaded.ok()) {
+      Install(std::move(opened.state));
+      return OkStatus();
+    }
+    // The replica can still vote and take deletes, which may make it fit.
+    VECTRON_LOG_WARN("shard {} cannot be searched for now: {}", options_.shard.value(),
+                     loaded.ToString());
+    opened.summary =
+        std::make_shared<const ShardSummary>(Summarize(*opened.state, *opened.state->view()));
+    opened.has_changes = true;
+  }
+  if (opened.state != nullptr) opened.state->memory_wait = kMemoryWait;
   {
     MutexLock lock(mutex_);
     path_ = path;
-    current_ = {std::move(state), std::make_shared<const ShardSummary>(std::move(saved->summary))};
+    current_ = std::move(opened);
+    index_load_status_ = loaded;
     Touch(User::kBackground);
   }
   FindUnindexedChanges();
   return OkStatus();
 }
 
-StatusOr<std::shared_ptr<ShardState>> ShardLoader::OpenWithIndexes(const std::string& path,
-                                                                   ShardState::Mode mode,
-                                                                   const Status& reserved) const {
+StatusOr<std::shared_ptr<ShardState>> ShardLoader::OpenSnapshot(const std::string& path) {
   const TimePoint begin = environment_.runtime->Now();
-  VECTRON_ASSIGN_OR_RETURN(auto state, ShardState::Open(path, mode, options_, environment_));
+  VECTRON_ASSIGN_OR_RETURN(
+      auto state, ShardState::Open(path, ShardState::Mode::kFromSnapshot, options_, environment_));
+  MarkUsed();  // The other shards of the collection must not be unloaded to make room.
+  VECTRON_RETURN_IF_ERROR(LoadIndexesOfNewState(*state, begin));
+  return state;
+}
+
+Status ShardLoader::LoadIndexesOfNewState(ShardState& state, TimePoint begin) const {
   const TimePoint opened = environment_.runtime->Now();
-  const MemoryLimit* const memory = environment_.memory;
-  const auto lacks_memory = [&] {
-    const uint64_t bytes = IndexBytesOf(*state);
-    return memory != nullptr && bytes >= options_.large_index_bytes && !memory->Fits(bytes);
-  };
-  if (mode == ShardState::Mode::kFromSnapshot ? !reserved.ok() : lacks_memory()) {
-    if (IndexChoicesOf(*state).graph_bytes < options_.large_index_bytes)
-      VECTRON_RETURN_IF_ERROR(reserved);
-    VECTRON_RETURN_IF_ERROR(AbandonGraphs(*state));
-    if (lacks_memory()) VECTRON_RETURN_IF_ERROR(reserved);
+  for (bool is_loaded = false; !is_loaded;) {
+    VECTRON_ASSIGN_OR_RETURN(is_loaded, LoadStep(state));
   }
-  VECTRON_RETURN_IF_ERROR(LoadDenseIndexes(*state));
-  if (mode == ShardState::Mode::kCreate) return state;
+  if (state.view()->applied() == options_.start_index) return OkStatus();  // It is new.
   const TimePoint end = environment_.runtime->Now();
   VECTRON_LOG_INFO("shard {} with {} points is ready after {} ms: store {} ms, index {} ms",
-                   options_.shard.value(), state->view()->state.hash.point_count,
+                   options_.shard.value(), state.view()->state.hash.point_count,
                    MillisecondsOf(end - begin), MillisecondsOf(opened - begin),
                    MillisecondsOf(end - opened));
-  return state;
+  return OkStatus();
 }
 
 void ShardLoader::Install(std::shared_ptr<ShardState> state) {
@@ -165,7 +165,7 @@ StatusOr<ShardLoader::Current> ShardLoader::OpenStore(User user) {
     if (current_.state != nullptr) return current_;
     VECTRON_RETURN_IF_ERROR(failure_);
   }
-  MakeRoom(0);
+  MakeRoomForStore();
   MutexLock load_lock(load_mutex_);
   Current unloaded;
   std::string path;
@@ -207,6 +207,7 @@ StatusOr<std::shared_ptr<ShardState>> ShardLoader::Reopen(const std::string& pat
   VECTRON_ASSIGN_OR_RETURN(
       auto state, ShardState::Open(path, ShardState::Mode::kReopen, options_, environment_));
   state->RecordHashes(summary.recorded_hashes);
+  state->memory_wait = kMemoryWait;
   MutexLock lock(state->apply_mutex);
   if (summary.state.applied() != summary.durable)
     VECTRON_RETURN_IF_ERROR(state->SkipTo(summary.state.applied()));
@@ -228,70 +229,23 @@ bool ShardLoader::SkipEmptyEntries(std::span<const consensus::CommittedEntry> en
   return true;
 }
 
-Status ShardLoader::LoadIndexes(const Current& loaded) {
-  if (loaded.has_indexes()) return OkStatus();
-  while (is_loading_indexes_.exchange(true)) {
-    VECTRON_RETURN_IF_ERROR(CheckBudget());
-    environment_.runtime->SleepFor(kLoaderPollPeriod);
-  }
-  const absl::Cleanup release = [this] { is_loading_indexes_ = false; };
-  if (current().has_indexes()) return OkStatus();
-  const Status status = ReserveAndLoad(loaded);
+StatusOr<bool> ShardLoader::LoadIndexesStep(const Current& loaded) {
+  if (loaded.has_indexes()) return true;
+  const StatusOr<bool> is_loaded = LoadStep(*loaded.state);
   // From now on, a start after a crash loads the shard before it serves.
-  if (status.ok()) RemoveSummary(loaded.state->path()).IgnoreError();
+  if (is_loaded.value_or(false)) RemoveSummary(loaded.state->path()).IgnoreError();
   MutexLock lock(mutex_);
-  if (current_.state != loaded.state) return status;  // A snapshot has replaced it.
-  if (status.ok()) current_ = {loaded.state, nullptr};
-  if (ReasonOf(status) == Reason::kCorruption) failure_ = status;
-  return index_load_status_ = status;
+  // A snapshot may have replaced the state, or another thread may have loaded it.
+  if (current_.state != loaded.state || current_.has_indexes()) return true;
+  if (is_loaded.value_or(false)) current_ = {loaded.state, nullptr};
+  if (ReasonOf(is_loaded.status()) == Reason::kCorruption) failure_ = is_loaded.status();
+  index_load_status_ = is_loaded.status();
+  return is_loaded;
 }
 
-Status ShardLoader::ReserveAndLoad(const Current& loaded) {
-  ShardState& state = *loaded.state;
-  // The summary does not know of graphs that have been abandoned since.
-  const bool is_outdated =
-      loaded.summary->descriptor->vectors != state.view()->store->descriptor()->vectors;
-  uint64_t bytes =
-      std::max(is_outdated ? 0 : loaded.summary->stats.index_bytes, IndexBytesOf(state));
-  if (bytes < options_.large_index_bytes) return LoadDenseIndexes(state);
-  const TimePoint begin = environment_.runtime->Now();
-  MemoryLimit* const memory = environment_.memory;
-  MakeRoom(bytes);
-  // The checkpoints also have the points that were deleted since, perhaps to make the shard fit.
-  if (memory != nullptr && !memory->Fits(bytes) &&
-      state.view()->state.hash.point_count < loaded.summary->state.hash.point_count / 8 * 7) {
-    const IndexSet::Members members = state.indexes.members();
-    for (const IndexSet::Member& member : *members) {
-      if (index::SurvivesRenumbering(member.index->definition()) && !member.index->is_current)
-        state.indexes.Rebuild(member.index);
-    }
-    bytes = IndexBytesOf(state);
-  }
-  if (memory != nullptr && !memory->Fits(bytes) && IsShortageLasting(bytes)) {
-    VECTRON_RETURN_IF_ERROR(AbandonGraphs(state));
-    bytes = IndexBytesOf(state);
-  }
-  // An earlier attempt may have loaded a part.
-  const uint64_t missing_bytes = bytes - std::min(bytes, state.indexes.memory_bytes());
-  if (memory != nullptr) VECTRON_RETURN_IF_ERROR(memory->Reserve(missing_bytes));
-  {
-    MutexLock lock(mutex_);
-    index_load_status_ = OkStatus();
-  }
-  const Status status = LoadDenseIndexes(state);
-  if (memory != nullptr) memory->Unreserve(missing_bytes);
-  VECTRON_RETURN_IF_ERROR(status);
-  VECTRON_LOG_INFO("shard {}: loaded its indexes in {} ms", options_.shard.value(),
-                   MillisecondsOf(environment_.runtime->Now() - begin));
-  return OkStatus();
-}
-
-bool ShardLoader::IsShortageLasting(uint64_t bytes) {
-  const TimePoint now = environment_.runtime->Now();
-  if (!shortage_.has_value() || now > shortage_->second + kShortageTime) shortage_ = {now, now};
-  shortage_->second = now;
-  return now >= shortage_->first + kShortageTime ||
-         bytes > environment_.memory->high_watermark_bytes() / 4 * 3;
+void ShardLoader::MarkAwaited() {
+  MutexLock lock(mutex_);
+  current_.is_awaited = !current_.has_indexes();
 }
 
 bool ShardLoader::Declare(const DeclaredIndexes& declared) {
@@ -344,8 +298,20 @@ bool ShardLoader::HasWork(const Current& loaded) {
     return true;
   // Loading brings back only the current view, and not its lease. A query can begin again.
   if (state.pinned_views.IsInUse(state.view()->applied())) return true;
-  if (!loaded.has_indexes()) return loaded.has_changes;
+  if (!loaded.has_indexes()) return loaded.needs_load();
   return HasWorkForIndexer(state) || StatsOf(state).unindexed_vector_count > 0;
+}
+
+ShardSummary ShardLoader::Summarize(const ShardState& state, const ReadView& view) const {
+  const storage::DatabaseStats store = state.database().Stats();
+  const ShardDescriptorPtr& descriptor = view.store->descriptor();
+  return {.descriptor = descriptor,
+          .state = view.state,
+          .durable = view.applied(),
+          .stats = StatsOf(state),
+          .store = {store.disk_bytes, store.blob_bytes, store.blob_garbage_bytes},
+          .indexes_key = DeclaredKey(*descriptor).value_or(""),
+          .recorded_hashes = state.RecordedHashes()};
 }
 
 StatusOr<bool> ShardLoader::Unload(std::vector<uint64_t> hash_quantiles) {
@@ -361,19 +327,14 @@ StatusOr<bool> ShardLoader::Unload(std::vector<uint64_t> hash_quantiles) {
   VECTRON_RETURN_IF_ERROR(SaveIndexes(*loaded.state, SaveRule::kIfWorthwhile));
   ReadViewPtr view = loaded.state->view();
   VECTRON_RETURN_IF_ERROR(loaded.state->database().Flush());
-  const auto summary = std::make_shared<ShardSummary>();
-  summary->descriptor = view->store->descriptor();
-  summary->state = view->state;
-  summary->durable = view->applied();
-  summary->stats = loaded.has_indexes() ? StatsOf(*loaded.state) : loaded.summary->stats;
-  const storage::DatabaseStats store = loaded.state->database().Stats();
-  summary->store = {store.disk_bytes, store.blob_bytes, store.blob_garbage_bytes};
-  summary->indexes_key = loaded.has_indexes() ? DeclaredKey(*summary->descriptor).value_or("")
-                                              : loaded.summary->indexes_key;
-  if (!loaded.has_indexes()) summary->field_counts = loaded.summary->field_counts;
+  const auto summary = std::make_shared<ShardSummary>(Summarize(*loaded.state, *view));
+  if (!loaded.has_indexes()) {
+    summary->stats = loaded.summary->stats;
+    summary->indexes_key = loaded.summary->indexes_key;
+    summary->field_counts = loaded.summary->field_counts;
+  }
   AddFieldCounts(*loaded.state, DeclaredFields(), &summary->field_counts);
   summary->hash_quantiles = std::move(hash_quantiles);
-  summary->recorded_hashes = loaded.state->RecordedHashes();
   if (HasWork(loaded)) return false;
 
   MutexLock load_lock(load_mutex_);
@@ -384,7 +345,7 @@ StatusOr<bool> ShardLoader::Unload(std::vector<uint64_t> hash_quantiles) {
       if (current_.state == loaded.state && loaded.state.use_count() == 2) {
         // Whoever had the state when this call began may have changed it since.
         if (loaded.state->view() != view || !loaded.state->CorruptionStatus().ok() ||
-            current_.summary != loaded.summary || current_.has_changes) {
+            current_.summary != loaded.summary || current_.needs_load()) {
           return false;
         }
         current_ = {nullptr, summary};

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -32,8 +31,10 @@ class ShardLoader {
     std::shared_ptr<const ShardSummary> summary;  // Null once the indexes are loaded.
     // The indexes are not loaded, and lack writes or declarations. See FindUnindexedChanges.
     bool has_changes = false;
+    bool is_awaited = false;  // The indexes are not loaded, and a request has needed them.
 
     bool has_indexes() const { return summary == nullptr; }
+    bool needs_load() const { return has_changes || is_awaited; }
   };
   // Monitoring counts like background work, except that it never keeps the indexes in memory.
   enum class User : uint8_t { kClient, kBackground, kMonitoring };
@@ -43,22 +44,23 @@ class ShardLoader {
       : options_(*options), environment_(*environment) {}
 
   // With ShardOptions::opens_on_demand, a state that has a summary stays unloaded, or opens only
-  // its store if the summary is outdated. Otherwise this is OpenWithIndexes and Install.
+  // its store if the summary is outdated. Otherwise the indexes are loaded too, if they fit.
   Status Open(const std::string& path, ShardState::Mode mode);
-  // For a snapshot, `reserved` tells whether memory for its indexes could be reserved.
-  StatusOr<std::shared_ptr<ShardState>> OpenWithIndexes(const std::string& path,
-                                                        ShardState::Mode mode,
-                                                        const Status& reserved = {}) const;
-  // Replaces the current state, whose store must be open, with one from OpenWithIndexes.
+  // Opens the state that a snapshot has put into `path`, and loads its dense indexes. Returns
+  // MEMORY_FULL if they do not fit.
+  StatusOr<std::shared_ptr<ShardState>> OpenSnapshot(const std::string& path);
+  // Replaces the current state, whose store must be open, with one whose indexes are loaded.
   void Install(std::shared_ptr<ShardState> state);
 
   Current current() const;  // Loads nothing.
   // Opens the store if necessary, so the result has a state.
   StatusOr<Current> OpenStore(User user);
-  // Loads the dense indexes of a result of OpenStore. The others are then left to the indexer.
-  // Fails with MEMORY_FULL if they are large, and do not fit even after idle shards have been
-  // unloaded. If that lasts, IVF indexes take the place of the graphs.
-  Status LoadIndexes(const Current& loaded);
+  // Works for a short while on loading the dense indexes of a result of OpenStore, and returns
+  // whether they are loaded. The others are then left to the indexer. Returns MEMORY_FULL if they
+  // do not fit now (see ReserveOrReplace).
+  StatusOr<bool> LoadIndexesStep(const Current& loaded);
+  // Sets Current::is_awaited, unless the indexes are loaded.
+  void MarkAwaited();
   // Saves and frees the state. Returns false if it is in use, has failed, or has work to do.
   StatusOr<bool> Unload(std::vector<uint64_t> hash_quantiles);
 
@@ -76,16 +78,16 @@ class ShardLoader {
   ShardUsage usage() const;
   // See Shard::CorruptionStatus.
   Status CorruptionStatus() const;
-  // The result of the last call of LoadIndexes.
+  // The result of the last call of LoadIndexesStep.
   Status index_load_status() const;
 
  private:
   StatusOr<std::shared_ptr<ShardState>> Reopen(const std::string& path,
                                                const ShardSummary& summary) const;
-  Status ReserveAndLoad(const Current& loaded);
-  // Call when indexes of this size do not fit. Returns whether to stop waiting for memory.
-  bool IsShortageLasting(uint64_t bytes);
-  void MakeRoom(uint64_t bytes) const;
+  // Returns once the dense indexes of a state that is not in use yet are loaded.
+  Status LoadIndexesOfNewState(ShardState& state, TimePoint begin) const;
+  ShardSummary Summarize(const ShardState& state, const ReadView& view) const;
+  void MakeRoomForStore() const;
   static bool HasWork(const Current& loaded);
   // Returns nullopt before the first call of Declare.
   std::optional<std::string> DeclaredKey(const ShardDescriptor& descriptor) const;
@@ -95,9 +97,6 @@ class ShardLoader {
 
   const ShardOptions& options_;
   const ShardEnvironment& environment_;
-  std::atomic<bool> is_loading_indexes_{false};
-  // For the loader of the indexes: when they first and last did not fit.
-  std::optional<std::pair<TimePoint, TimePoint>> shortage_;
 
   Mutex load_mutex_;  // Held while the store is opened or closed.
   mutable Mutex mutex_;

@@ -29,7 +29,6 @@ class UnloadingTest : public ShardFixture {
     ShardEnvironment environment = Environment();
     environment.runtime = runtime_;
     environment.memory = &memory_;
-    environment.make_room = [this](uint64_t bytes) { wanted_bytes_ = bytes; };
     Kill();
     shard_ = Shard::Open(options_, environment).value();
     shard_->Declare(declared_);
@@ -59,6 +58,14 @@ class UnloadingTest : public ShardFixture {
     query.k = 3;
     return SearchIn(*shard_, query, {}).status();
   }
+  void PinGraphs() {
+    for (const int field : {0, 1})
+      options_.descriptor.vectors[field].index.set_kind(model::IndexSettings::KIND_HNSW);
+  }
+  // Makes the process look as if only `bytes` could still be reserved.
+  void LeaveFree(uint64_t bytes) {
+    used_bytes_ = (kLimitBytes + memory_.high_watermark_bytes()) / 2 - bytes;
+  }
   Residency residency() const { return shard_->usage().residency; }
   // A search succeeds shortly before the load ends, while other reads may still be deferred.
   bool SearchUntilLoaded() const {
@@ -70,9 +77,8 @@ class UnloadingTest : public ShardFixture {
   Random random_{1};
   uint64_t next_id_ = 0;
   DeclaredIndexes declared_;
-  std::atomic<uint64_t> wanted_bytes_{0};
   std::atomic<uint64_t> used_bytes_{0};
-  MemoryLimit memory_{kLimitBytes, [this] { return used_bytes_.load(); }};
+  MemoryGovernor memory_{kLimitBytes, [this] { return used_bytes_.load(); }};
 };
 
 TEST_F(UnloadingTest, DescribesItselfWithoutLoadingEvenAfterARestart) {
@@ -269,7 +275,7 @@ TEST_F(UnloadingTest, LargeShardDefersSearchesAndVectorsUntilItFits) {
   ASSERT_TRUE(Eventually(
       [&] { return Search().ToString().find("--memory-limit-bytes") != std::string::npos; }));
   EXPECT_EQ(ReasonOf(Search()), Reason::kUnavailable);
-  EXPECT_GE(wanted_bytes_, shard_->Stats().index_bytes);
+  EXPECT_GT(shard_->Stats().unindexed_vector_count, 0u) << "it must not look green";
   EXPECT_EQ(ReasonOf(shard_->CheckWritable(write)), Reason::kUnavailable);
   EXPECT_EQ(GetFrom(*shard_, {{PointId(1)}}, {})->size(), 1u);
   EXPECT_EQ(Write(DeletePoints{{PointId(1)}}).value(), 1u);
@@ -280,19 +286,73 @@ TEST_F(UnloadingTest, LargeShardDefersSearchesAndVectorsUntilItFits) {
 }
 
 TEST_F(UnloadingTest, DeletesMakeAnUnloadedShardFit) {
+  PinGraphs();
   options_.large_index_bytes = 1;
   Open();
   Fill(3'000);
   Unload();
-  const uint64_t bytes = shard_->Stats().index_bytes;
-  for (used_bytes_ = memory_.high_watermark_bytes(); memory_.Fits(bytes / 2);)
-    used_bytes_ += bytes / 16;
+  LeaveFree(50'000);
   EXPECT_EQ(ReasonOf(shard_->Load(Residency::kLoaded).status()), Reason::kMemoryFull);
   DeletePoints most;
   for (uint64_t id = 10; id < next_id_; ++id) most.ids.emplace_back(id);
   ASSERT_TRUE(Write(most).ok());
   ASSERT_TRUE(SearchUntilLoaded());
   ExpectEqualToModel();
+}
+
+TEST_F(UnloadingTest, AfterACrashAShardThatDoesNotFitOpensOnlyItsStore) {
+  PinGraphs();
+  options_.large_index_bytes = 1;
+  Open();
+  Fill();
+  MakeDurable();
+  LeaveFree(1'000);
+  Open();
+  EXPECT_EQ(residency(), Residency::kStoreOpen);
+  EXPECT_FALSE(shard_->usage().is_warm);
+  EXPECT_EQ(ReasonOf(Search()), Reason::kUnavailable);
+  EXPECT_EQ(Write(DeletePoints{{PointId(1)}}).value(), 1u);
+  used_bytes_ = 0;
+  ASSERT_TRUE(SearchUntilLoaded());
+  ExpectEqualToModel();
+}
+
+TEST_F(UnloadingTest, AStartAndASnapshotChooseTheIndexThatFits) {
+  options_.large_index_bytes = 1;
+  Open();
+  Fill();
+  MakeDurable();
+  const std::string snapshot = dir_.Join("snapshot");
+  ASSERT_TRUE(shard_->SaveSnapshot(snapshot).ok());
+  LeaveFree(100'000);
+  Open();
+  EXPECT_EQ(shard_->Stats().ivf_fields.size(), 2u);
+  EXPECT_EQ(Search(), OkStatus());
+  ASSERT_EQ(shard_->RestoreSnapshot(snapshot), OkStatus());
+  EXPECT_EQ(shard_->Stats().ivf_fields.size(), 2u);
+  EXPECT_EQ(Search(), OkStatus());
+  EXPECT_TRUE(memory_.Fits(99'999)) << "memory is still reserved";
+}
+
+TEST_F(UnloadingTest, AGraphThatIsBeingReplacedServesAndGrowsOnlyWithItsReplacement) {
+  declared_.vectors = options_.descriptor.vectors;
+  Open();
+  Fill();
+  used_bytes_ = memory_.soft_limit_bytes();
+  std::atomic<bool> is_paused = true;
+  scheduler_->Submit(Scheduler::Priority::kHigh, [&] { is_paused.wait(true); });
+  ASSERT_EQ(shard_->SetIndexSize(IndexSize::kSmallest), OkStatus());
+  const UpsertPoints write{{{PointId(1), {{"", {1}}}, ""}}};
+  EXPECT_EQ(shard_->CheckWritable(write), OkStatus());
+  Fill(10);
+  EXPECT_EQ(ReasonOf(shard_->CheckWritable(write)), Reason::kUnavailable);
+  EXPECT_EQ(shard_->CheckWritable(DeletePoints{{PointId(1)}}), OkStatus());
+  EXPECT_EQ(Search(), OkStatus());
+  EXPECT_TRUE(shard_->Stats().ivf_fields.empty());
+  is_paused = false;
+  is_paused.notify_all();
+  ASSERT_TRUE(Eventually([&] { return shard_->Stats().ivf_fields.size() == 2; }));
+  EXPECT_EQ(shard_->CheckWritable(write), OkStatus());
 }
 
 TEST_F(UnloadingTest, StaysLoadedForAnExportButNotForAQuery) {

@@ -41,7 +41,7 @@ class ShardMemoryTest : public ShardFixture {
   }
 
   std::atomic<uint64_t> used_bytes_{0};
-  MemoryLimit memory_{kLimitBytes, [this] { return used_bytes_.load(); }};
+  MemoryGovernor memory_{kLimitBytes, [this] { return used_bytes_.load(); }};
 };
 
 TEST_F(ShardMemoryTest, MemoryChargedToSearchIsCappedByPointCount) {

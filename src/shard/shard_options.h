@@ -9,11 +9,10 @@
 #include <string>
 #include <string_view>
 
-#include "base/cache_budget.h"
 #include "base/ids.h"
-#include "base/memory_limit.h"
+#include "base/memory_governor.h"
 #include "base/runtime.h"
-#include "base/thread_pool.h"
+#include "base/scheduler.h"
 #include "index/common/page_cache.h"
 #include "shard/store/shard_descriptor.h"
 #include "storage/shared_resources.h"
@@ -40,8 +39,9 @@ struct ShardOptions {
   LogIndex start_index;
   // Lets Close leave the shard unloaded, and Open keep it so until it is used (ADR 91).
   bool opens_on_demand = false;
-  // A shard whose indexes take this much memory is *large*: they are loaded in the background, and
-  // only if they fit. Smaller ones are loaded by the read that needs them.
+  // A shard whose indexes take this much memory is *large*. They are loaded in the background,
+  // whereas smaller ones are loaded by the read that needs them. An index is replaced by a smaller
+  // kind only if that saves a quarter of this size, and it needs no reservation below a sixteenth.
   uint64_t large_index_bytes = 16 << 20;
 
   // Maximum time a search should spend scanning unindexed vectors. See IndexingBacklog.
@@ -106,19 +106,11 @@ using index::PageCache;
 struct ShardEnvironment {
   Runtime* runtime = nullptr;
   std::shared_ptr<storage::SharedResources> resources;
-  // Runs flushes and checkpoints at background priority.
-  ThreadPool* background = nullptr;
-  // Builds and merges postings, which reads and writes can wait for. This pool has normal priority,
-  // because background threads starve on a busy machine. If null, `background` is used.
-  ThreadPool* foreground = nullptr;
-  MemoryLimit* memory = nullptr;               // Null means unlimited.
-  std::shared_ptr<PageCache> pages = nullptr;  // Required.
-  CacheBudget* cache_budget = nullptr;         // For vectors. Null means unlimited.
-  // Loads the indexes of large shards. If null, `background` is used.
-  ThreadPool* loads = nullptr;
-  // Unloads idle shards if memory is short, or would be with this many more bytes. May be null.
-  std::function<void(uint64_t bytes)> make_room = nullptr;
-  std::shared_ptr<PageCache> elastic_pages = nullptr;  // See index::IndexContext.
+  std::shared_ptr<Scheduler> scheduler;
+  MemoryGovernor* memory = nullptr;  // Null means unlimited.
+  // See index::IndexContext. The first is required.
+  std::shared_ptr<PageCache> pages = nullptr;
+  std::shared_ptr<PageCache> elastic_pages = nullptr;
 };
 
 }  // namespace vectron::shard

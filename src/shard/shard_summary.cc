@@ -52,6 +52,7 @@ StatusOr<SavedSummary> DecodeSummary(std::string_view file, const std::string& p
   state.resharding = message.resharding();
   summary.stats.indexed_vector_count = message.vector_count();
   summary.stats.index_bytes = message.index_bytes();
+  summary.stats.shrinkable_index_bytes = message.shrinkable_index_bytes();
   summary.stats.store_bytes = message.disk_bytes();
   summary.store = {message.store_disk_bytes(), message.store_blob_bytes(),
                    message.store_blob_garbage_bytes()};
@@ -85,6 +86,7 @@ Status SaveSummary(const ShardSummary& summary, const std::string& path) {
   message.set_garbage_vector_count(state.garbage.vector_count);
   message.set_vector_count(summary.stats.indexed_vector_count);
   message.set_index_bytes(summary.stats.index_bytes);
+  message.set_shrinkable_index_bytes(summary.stats.shrinkable_index_bytes);
   message.set_disk_bytes(summary.stats.store_bytes);
   message.set_store_disk_bytes(summary.store.disk_bytes);
   message.set_store_blob_bytes(summary.store.blob_bytes);

@@ -1,5 +1,6 @@
 vectron_library(vectron_worker
   SOURCES
+    admission_control.cc
     cluster_link.cc
     cluster_time.cc
     compaction_schedule.cc
@@ -7,23 +8,21 @@ vectron_library(vectron_worker
     expirer.cc
     file_transfers.cc
     hash_reporter.cc
-    index_chooser.cc
-    index_threads.cc
     membership_reconciler.cc
     monitoring_reads.cc
     recall_monitor.cc
     recall_tuner.cc
+    reclaim_policy.cc
     replica_directories.cc
     request_handler.cc
     resharder.cc
     salvage.cc
     scrubber.cc
     shard_lifecycle.cc
-    unloader.cc
+    shard_reclaimer.cc
     worker.cc
     worker_metrics.cc
     write_queue.cc
-    admission_control.cc
   DEPS vectron_model vectron_consensus vectron_proto_v1 vectron_shard vectron_storage)
 
 if(VECTRON_BUILD_TESTS)
@@ -34,6 +33,7 @@ if(VECTRON_BUILD_TESTS)
       cluster_test.cc
       compaction_schedule_test.cc
       recall_tuner_test.cc
+      reclaim_policy_test.cc
       shard_lifecycle_test.cc
       worker_test.cc
       write_queue_test.cc

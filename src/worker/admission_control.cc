@@ -92,9 +92,9 @@ bool AdmissionControl::IsIndexingBehind(uint64_t unindexed_count, double backlog
 bool AdmissionControl::ShouldWait(ShardId shard, uint64_t unindexed_count, double backlog) const {
   if (backlog > kWaitingBacklogMin) return true;
   if (unindexed_count <= options_.unindexed_count_target) return false;
-  // Indexing needs memory too, and a move to IVF indexes needs time.
-  const MemoryLimit* const memory = options_.memory;
-  if (memory != nullptr && memory->UsedBytes() > memory->high_watermark_bytes() / 2) return true;
+  // Indexing needs memory too, and a change to smaller indexes needs time.
+  const MemoryGovernor* const memory = options_.memory;
+  if (memory != nullptr && memory->IsHalfUsed()) return true;
   MutexLock lock(mutex_);
   return searched_shards_.contains(shard);
 }

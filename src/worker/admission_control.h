@@ -13,7 +13,7 @@
 #include "base/disk_space.h"
 #include "base/error.h"
 #include "base/ids.h"
-#include "base/memory_limit.h"
+#include "base/memory_governor.h"
 #include "base/mutex.h"
 #include "base/timer_queue.h"
 
@@ -41,7 +41,7 @@ class AdmissionControl {
     uint64_t unindexed_count_target = 32'768;
     size_t delayed_count_max = 1024;
     size_t delayed_bytes_max = 256 << 20;
-    const MemoryLimit* memory = nullptr;  // Null means unlimited.
+    const MemoryGovernor* memory = nullptr;  // Null means unlimited.
   };
 
   // `timers` and `clock` must outlive this object.

@@ -55,7 +55,7 @@ TEST_F(AdmissionControlTest, InsertsWaitForIndexingInProportionToTheirSize) {
 
 TEST_F(AdmissionControlTest, InsertsWaitEarlyOnlyForSearchesOrMemory) {
   uint64_t used_bytes = 0;
-  const MemoryLimit memory(1 << 30, [&] { return used_bytes; });
+  const MemoryGovernor memory(1 << 30, [&] { return used_bytes; });
   AdmissionControl admission(
       {.dir = ::testing::TempDir(), .unindexed_count_target = 100, .memory = &memory}, &timers_,
       &SystemRuntime());

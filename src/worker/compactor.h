@@ -8,7 +8,7 @@
 #include <set>
 #include <vector>
 
-#include "base/memory_limit.h"
+#include "base/memory_governor.h"
 #include "base/metrics.h"
 #include "base/runtime.h"
 #include "base/thread_pool.h"
@@ -32,7 +32,7 @@ class Compactor {
     const ShardTable* table = nullptr;
     consensus::Host* host = nullptr;
     const storage::SharedResources* resources = nullptr;
-    const MemoryLimit* memory = nullptr;
+    const MemoryGovernor* memory = nullptr;
     MetricsRegistry* metrics = nullptr;
   };
 

@@ -492,8 +492,10 @@ bool RequestHandler::IsLeader(const HostedShard& hosted) const {
 
 void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
   uint64_t reserved_bytes = EstimateApplyMemoryBytes(call->request.op);
-  if (reserved_bytes > 0 && environment_.memory != nullptr && IsLeader(*call->hosted)) {
-    const Status reserved = environment_.memory->Reserve(reserved_bytes);
+  std::shared_ptr<MemoryReservation> reservation;
+  if (reserved_bytes > 0 && IsLeader(*call->hosted)) {
+    reservation = std::make_shared<MemoryReservation>(environment_.memory);
+    const Status reserved = reservation->Resize(reserved_bytes);
     if (!reserved.ok()) return call->responder(Annotate(reserved, "indexing these points"));
   } else {
     reserved_bytes = 0;
@@ -522,18 +524,17 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
   if (reserved_bytes > 0) proposal.apply_memory_bytes = total_reserved_bytes_ += reserved_bytes;
   environment_.host->Propose(
       call->hosted->group(), std::move(proposal), call->request.deadline,
-      [self = shared_from_this(), call, is_batch, reserved_bytes,
+      [self = shared_from_this(), call, is_batch, reserved_bytes, reservation,
        proposed_at = environment_.clock->Now()](StatusOr<consensus::ProposalResult> applied) {
         self->EndTurn(call.get(), applied.status());
         if (reserved_bytes > 0) {
-          self->environment_.memory->Unreserve(reserved_bytes);
+          reservation->Release();
           self->total_reserved_bytes_ -= reserved_bytes;
         }
         if (!applied.ok()) {
           return call->responder(
               self->TranslateGroupError(applied.status(), call->hosted->info.id));
         }
-        self->environment_.index_threads->Notify();
         WriteResult result{applied->index};
         const StatusOr<uint64_t> changed =
             shard::DecodeWriteResult(applied->result, is_batch ? &result.step_counts : nullptr);
@@ -916,12 +917,9 @@ void RequestHandler::AppendMarker(cluster::AppendMarkerRequest request,
 
 Status RequestHandler::AdmitFeed(const HostedShard& hosted) const {
   VECTRON_RETURN_IF_ERROR(environment_.admission->CheckDiskSpace(DiskSpaceUse::kAddData));
-  const MemoryLimit* const memory = environment_.memory;
-  if (memory != nullptr &&
-      static_cast<double>(memory->UsedBytes()) >
-          kReshardingMemoryFractionMax * static_cast<double>(memory->high_watermark_bytes())) {
+  // The memory above the soft limit is for clients, whose writes must not fail because of a split.
+  if (environment_.memory->SpareBytes() == 0)
     return MakeError(Reason::kMemoryFull, "the target's node is short of memory");
-  }
   const AdmissionControl& admission = *environment_.admission;
   const shard::IndexingBacklog backlog = hosted.shard->backlog();
   if (admission.IsIndexingBehind(backlog.vector_count, backlog.scan_fraction)) {
@@ -968,12 +966,11 @@ void RequestHandler::Feed(cluster::FeedRequest request, Callback<cluster::FeedRe
   for (const WriteOp& op : command->feed_writes) {
     if (const Status valid = CheckRange(op, *hosted, {}); !valid.ok()) return respond(valid);
   }
-  environment_.host->Propose(hosted->group(), std::move(proposal), request.deadline,
-                             [self = shared_from_this(), respond = std::move(respond)](
-                                 const StatusOr<consensus::ProposalResult>& applied) mutable {
-                               if (applied.ok()) self->environment_.index_threads->Notify();
-                               respond(applied.status());
-                             });
+  environment_.host->Propose(
+      hosted->group(), std::move(proposal), request.deadline,
+      [respond = std::move(respond)](const StatusOr<consensus::ProposalResult>& applied) mutable {
+        respond(applied.status());
+      });
 }
 
 // Returns the deadline for applying the entry that a read waits for. The request's own deadline can
@@ -1033,15 +1030,12 @@ void RequestHandler::Verify(cluster::VerifyRequest request, Callback<cluster::Co
               MakeError(Reason::kOverloaded,
                         "this worker is already verifying another replica; retry later"));
         }
-        const bool submitted = self->environment_.background->TrySubmit([self, call] {
+        self->environment_.scheduler->Submit(Scheduler::Priority::kDisk, [self, call] {
           StatusOr<cluster::ContentHash> hash = self->RunVerification(*call);
           self->environment_.hashes->OnVerified(call->hosted->replica, hash.status());
           self->is_verifying_ = false;
           call->responder(std::move(hash));
         });
-        if (submitted) return;
-        self->is_verifying_ = false;
-        call->responder(ShuttingDown());
       });
 }
 

@@ -8,7 +8,7 @@
 #include "base/budget.h"
 #include "base/clock.h"
 #include "base/fair_executor.h"
-#include "base/thread_pool.h"
+#include "base/scheduler.h"
 #include "cluster/worker_api.h"
 #include "consensus/host.h"
 #include "model/limits.h"
@@ -18,7 +18,6 @@
 #include "worker/compactor.h"
 #include "worker/contention_detector.h"
 #include "worker/hash_reporter.h"
-#include "worker/index_threads.h"
 #include "worker/recall_monitor.h"
 #include "worker/request_tracker.h"
 #include "worker/resharder.h"
@@ -58,13 +57,12 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
     std::shared_ptr<ShardLifecycle> lifecycle;
     FairExecutor* executor = nullptr;
     std::shared_ptr<RequestMemoryPool> request_memory;
-    ThreadPool* background = nullptr;
-    MemoryLimit* memory = nullptr;  // Null means unlimited.
+    Scheduler* scheduler = nullptr;
+    MemoryGovernor* memory = nullptr;
     Compactor* compactor = nullptr;
     const Resharder* resharder = nullptr;
     HashReporter* hashes = nullptr;
     AdmissionControl* admission = nullptr;
-    IndexThreads* index_threads = nullptr;
     WorkerMetrics* metrics = nullptr;
     RecallMonitor* recall = nullptr;
     std::shared_ptr<RequestTracker> tracker;

@@ -30,9 +30,8 @@ void Scrubber::Tick() {
     if (bytes_max == 0) return;
     is_reading_ = true;
   }
-  if (background_->TrySubmit([this, hosted, bytes_max] { ScrubChunk(hosted, bytes_max); })) return;
-  MutexLock lock(mutex_);
-  is_reading_ = false;
+  scheduler_->Submit(Scheduler::Priority::kDisk,
+                     [this, hosted, bytes_max] { ScrubChunk(hosted, bytes_max); });
 }
 
 HostedShardPtr Scrubber::PickNextShard(TimePoint now) {

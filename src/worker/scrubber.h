@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "base/mutex.h"
-#include "base/thread_pool.h"
+#include "base/scheduler.h"
 #include "worker/shard_table.h"
 
 namespace vectron::worker {
@@ -14,8 +14,8 @@ namespace vectron::worker {
 // scrubbed soon after it starts serving and then at long intervals. The work is rate-limited and
 // runs one chunk at a time at background priority. Progress is not preserved across restarts.
 //
-// Tick must be called by one thread; the other methods are thread-safe. The `background` thread
-// pool must be stopped before this object is destroyed.
+// Tick must be called by one thread; the other methods are thread-safe. The scheduler
+// must be stopped before this object is destroyed.
 class Scrubber {
  public:
   struct Options {
@@ -32,9 +32,9 @@ class Scrubber {
     std::chrono::seconds oldest_pass_age{0};
   };
 
-  Scrubber(const Options& options, const ShardTable* table, ThreadPool* background,
+  Scrubber(const Options& options, const ShardTable* table, Scheduler* scheduler,
            const Clock* clock)
-      : options_(options), table_(table), background_(background), clock_(clock) {}
+      : options_(options), table_(table), scheduler_(scheduler), clock_(clock) {}
 
   // Scrubs the next chunk if a shard is due. Call about once a second.
   void Tick();
@@ -54,7 +54,7 @@ class Scrubber {
 
   const Options options_;
   const ShardTable* const table_;
-  ThreadPool* const background_;
+  Scheduler* const scheduler_;
   const Clock* const clock_;
 
   mutable Mutex mutex_;

@@ -10,15 +10,15 @@
 #include "base/check.h"
 #include "base/fair_executor.h"
 #include "base/logging.h"
-#include "base/thread_pool.h"
+#include "base/scheduler.h"
 #include "base/timer_queue.h"
+#include "storage/open_file_allocator.h"
 #include "worker/admission_control.h"
 #include "worker/cluster_link.h"
 #include "worker/compactor.h"
 #include "worker/expirer.h"
 #include "worker/file_transfers.h"
 #include "worker/hash_reporter.h"
-#include "worker/index_threads.h"
 #include "worker/membership_reconciler.h"
 #include "worker/recall_monitor.h"
 #include "worker/request_handler.h"
@@ -26,8 +26,8 @@
 #include "worker/resharder.h"
 #include "worker/scrubber.h"
 #include "worker/shard_lifecycle.h"
+#include "worker/shard_reclaimer.h"
 #include "worker/shard_table.h"
-#include "worker/unloader.h"
 #include "worker/worker_metrics.h"
 
 namespace vectron::worker {
@@ -39,6 +39,9 @@ constexpr std::chrono::seconds kMaintenancePeriod{1};
 constexpr std::chrono::milliseconds kMaintenancePeriodPerShard{10};
 
 int ThreadCountOrDefault(int count) { return count > 0 ? count : UsableCores(); }
+
+// Used if the environment has no governor.
+constexpr uint64_t kUnlimitedBytes = uint64_t{1} << 60;
 
 int LifecycleThreadCount(const WorkerOptions& options) {
   return std::max(options.lifecycle_thread_count, UsableCores());
@@ -123,27 +126,31 @@ class WorkerImpl final : public Worker {
   std::atomic<bool> stopped_{false};
 
   // Members are declared in dependency order.
+  MemoryGovernor unlimited_memory_{kUnlimitedBytes};
+  MemoryGovernor& memory_ =
+      environment_.memory != nullptr ? *environment_.memory : unlimited_memory_;
   const std::shared_ptr<storage::SharedResources> resources_;
   const std::shared_ptr<shard::PageCache> pages_ =
       std::make_shared<shard::PageCache>(options_.page_cache_bytes);
-  const std::shared_ptr<shard::PageCache> elastic_pages_ = std::make_shared<shard::PageCache>(
-      environment_.cache_budget != nullptr ? SIZE_MAX : options_.page_cache_bytes,
-      environment_.cache_budget);
+  const std::shared_ptr<shard::PageCache> elastic_pages_ =
+      std::make_shared<shard::PageCache>(SIZE_MAX, &memory_.caches());
+  // Shutdown waits for its tasks, which use the members below.
+  const std::shared_ptr<Scheduler> scheduler_ = std::make_shared<Scheduler>(
+      environment_.runtime,
+      Scheduler::Options{.high_thread_count = std::max(2, UsableCores()),
+                         .disk_thread_count = std::max(2, UsableCores() / 4),
+                         .low_thread_count = ThreadCountOrDefault(options_.index_thread_count)});
   ShardTable table_;
   ClusterTime time_{environment_.runtime, options_.saved_time};
   HashReporter hashes_{environment_.runtime, environment_.host, &table_};
   Compactor compactor_;
   Scrubber scrubber_;
-  std::optional<Unloader> unloader_;  // Outlives the pools, whose tasks call it.
-  ThreadPool background_;             // Runs flushes, checkpoints and scrubs.
-  ThreadPool foreground_;             // Builds and merges postings, at normal priority.
-  ThreadPool loads_;                  // Loads the indexes of shards on demand.
+  std::optional<ShardReclaimer> reclaimer_;
   WorkerMetrics metrics_;
   RecallMonitor recall_{environment_.runtime, &table_, environment_.metrics,
                         options_.recall_cpu_percent};
   const std::shared_ptr<RequestTracker> tracker_ = std::make_shared<RequestTracker>();
   FairExecutor executor_;
-  IndexThreads index_threads_;
   std::unique_ptr<AdmissionControl> admission_;
   TimePoint next_shard_maintenance_;  // Accessed only on the timer thread.
   TimerQueue timers_;
@@ -179,26 +186,15 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
     : options_(options),
       environment_(environment),
       resources_(std::make_shared<storage::SharedResources>(ResourceOptions(options))),
-      compactor_({environment.runtime, &table_, environment.host, resources_.get(),
-                  environment.memory, environment.metrics},
+      compactor_({environment.runtime, &table_, environment.host, resources_.get(), &memory_,
+                  environment.metrics},
                  options.compaction_delay_max),
       scrubber_(
           {options.scrub_bytes_per_second_max, options.scrub_first_delay, options.scrub_interval},
-          &table_, &background_, environment.runtime),
-      background_(environment.runtime, {.name = "shard-work",
-                                        .thread_count = 2,
-                                        .queue_length_max = 1 << 16,
-                                        .priority = ThreadPriority::kBackground}),
-      foreground_(environment.runtime,
-                  {.name = "postings", .thread_count = 1, .queue_length_max = 1 << 16}),
-      loads_(environment.runtime, {.name = "shard-load",
-                                   .thread_count = LifecycleThreadCount(options),
-                                   .queue_length_max = 1 << 16}),
+          &table_, scheduler_.get(), environment.runtime),
       metrics_(environment.metrics),
       executor_(environment.runtime, {"search", ThreadCountOrDefault(options.search_concurrency),
                                       options.search_queue_max}),
-      index_threads_(environment.runtime, &table_,
-                     ThreadCountOrDefault(options.index_thread_count)),
       timers_(environment.runtime, "worker"),
       reconciler_(std::make_shared<MembershipReconciler>(MembershipReconciler::Options{},
                                                          environment.runtime, environment.host)),
@@ -210,11 +206,12 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
                                 .delay_max = options.write_delay_max,
                                 .delayed_count_max = options.delayed_write_count_max,
                                 .delayed_bytes_max = options.delayed_write_bytes_max,
-                                .memory = environment.memory},
+                                .memory = &memory_},
       &timers_, environment.runtime);
-  unloader_.emplace(Unloader::Environment{
-      environment.runtime, &table_, environment.memory, environment.cache_budget,
-      environment.metrics,
+  memory_.set_open_store_count_max(options.store_open_files_max /
+                                   storage::OpenFileAllocator::kShareMin);
+  reclaimer_.emplace(ShardReclaimer::Environment{
+      environment.runtime, &table_, &memory_, environment.metrics,
       [this] { return admission_->CheckDiskSpace(DiskSpaceUse::kDeleteData).ok(); }});
   lifecycle_ = std::make_shared<ShardLifecycle>(
       ShardLifecycle::Options{.node = options.node,
@@ -226,9 +223,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
           environment.host,
           &timers_,
           &table_,
-          {environment.runtime, resources_, &background_, &foreground_, environment.memory, pages_,
-           environment.cache_budget, &loads_,
-           [this](uint64_t bytes) { unloader_->MakeRoom(bytes); }, elastic_pages_},
+          {environment.runtime, resources_, scheduler_, &memory_, pages_, elastic_pages_},
           [this] { return admission_->CheckDiskSpace(DiskSpaceUse::kAddData); },
           environment.save_map});
   link_ = std::make_shared<ClusterLink>(
@@ -263,13 +258,12 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
   handler.lifecycle = lifecycle_;
   handler.executor = &executor_;
   handler.request_memory = environment_.request_memory;
-  handler.background = &background_;
-  handler.memory = environment.memory;
+  handler.scheduler = scheduler_.get();
+  handler.memory = &memory_;
   handler.compactor = &compactor_;
   handler.resharder = &resharder_;
   handler.hashes = &hashes_;
   handler.admission = admission_.get();
-  handler.index_threads = &index_threads_;
   handler.metrics = &metrics_;
   handler.recall = &recall_;
   handler.tracker = tracker_;
@@ -342,15 +336,18 @@ Status WorkerImpl::CheckServing(const HostedShard& hosted) const {
 
 bool WorkerImpl::IsFull() const {
   return !admission_->CheckDiskSpace(DiskSpaceUse::kAddData).ok() ||
-         (environment_.memory != nullptr &&
-          environment_.memory->Pressure() != MemoryPressure::kNormal);
+         memory_.Pressure() != MemoryPressure::kNormal;
 }
 
 cluster::NodeResources WorkerImpl::Resources() const {
   if (environment_.memory == nullptr) return {};
   const uint64_t free_bytes = admission_->disk_free_bytes();
-  return {environment_.memory->high_watermark_bytes(), environment_.memory->UsedBytes(),
-          free_bytes - std::min(free_bytes, options_.disk_reserve_bytes)};
+  const uint64_t used_bytes = memory_.UsedBytes();
+  return {
+      .memory_capacity_bytes = memory_.high_watermark_bytes(),
+      .memory_used_bytes = used_bytes,
+      .disk_free_bytes = free_bytes - std::min(free_bytes, options_.disk_reserve_bytes),
+      .memory_reclaimable_bytes = used_bytes - std::min(used_bytes, memory_.unreclaimable_bytes())};
 }
 
 cluster::WorkerApi* WorkerImpl::FindWorker(NodeId node) {
@@ -397,7 +394,7 @@ void WorkerImpl::MaintainShards() {
 
 void WorkerImpl::Shutdown(Deadline deadline, ShardLifecycle::StopMode mode) {
   if (stopped_.exchange(true)) return;
-  unloader_->Stop();
+  reclaimer_->Stop();
   compactor_.Stop();
   transfers_->Stop();
   resharder_.Stop();
@@ -407,14 +404,14 @@ void WorkerImpl::Shutdown(Deadline deadline, ShardLifecycle::StopMode mode) {
     VECTRON_LOG_WARN("worker: stopping with requests still in flight");
   }
   link_->Stop();
-  timers_.Stop();  // delayed writes fail with SHUTTING_DOWN
-  index_threads_.Stop();
+  timers_.Stop();          // delayed writes fail with SHUTTING_DOWN
   lifecycle_->Stop(mode);  // stopping the groups completes pending proposals and reads
 
   executor_.Stop();  // runs the queued searches
   expirer_.reset();
   // All requests now have a result. Wait for the callbacks that are still running.
   tracker_->CloseAndWait(*environment_.runtime, environment_.runtime->Now() + kMaintenancePeriod);
+  scheduler_->Stop();
 }
 
 }  // namespace

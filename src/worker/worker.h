@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "base/budget.h"
-#include "base/cache_budget.h"
 #include "base/error.h"
 #include "base/ids.h"
+#include "base/memory_governor.h"
 #include "base/metrics.h"
 #include "base/runtime.h"
 #include "cluster/placement_api.h"
@@ -112,8 +112,7 @@ struct WorkerEnvironment {
   // functions may be null and must not block.
   std::function<cluster::StoreGeneration()> generation;
   std::function<void(const cluster::StoreGeneration&)> on_generation_acknowledged;
-  MemoryLimit* memory = nullptr;        // Null means unlimited.
-  CacheBudget* cache_budget = nullptr;  // Null means unlimited.
+  MemoryGovernor* memory = nullptr;  // Null means unlimited.
   // Returns the worker of another node, or null. Null if there are no other nodes.
   std::function<cluster::WorkerApi*(NodeId)> find_peer = nullptr;
   // Returns the revision of the Worker::Time that is on disk. May be null, and must not block.

@@ -3,7 +3,7 @@
 #include "api/rest/http/compression.h"
 #include "api/rest/http/response.h"
 #include "api/rest/rest_metrics.h"
-#include "base/memory_limit.h"
+#include "base/process_memory.h"
 
 namespace vectron::api::rest {
 namespace {

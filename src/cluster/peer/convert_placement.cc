@@ -253,6 +253,7 @@ void ToProto(const HeartbeatRequest& request, peer::HeartbeatRequest* out) {
   out->set_saved_time_revision(request.saved_time_revision);
   out->set_memory_capacity_bytes(request.resources.memory_capacity_bytes);
   out->set_memory_used_bytes(request.resources.memory_used_bytes);
+  out->set_memory_reclaimable_bytes(request.resources.memory_reclaimable_bytes);
   out->set_disk_free_bytes(request.resources.disk_free_bytes);
   catalog_proto::ToProto(request.versions, out->mutable_versions());
 }
@@ -270,7 +271,8 @@ Status FromProto(const peer::HeartbeatRequest& in, HeartbeatRequest* out) {
   out->wall_time_ms = in.wall_time_ms();
   if (in.has_time_record()) out->time_record = in.time_record();
   out->saved_time_revision = in.saved_time_revision();
-  out->resources = {in.memory_capacity_bytes(), in.memory_used_bytes(), in.disk_free_bytes()};
+  out->resources = {in.memory_capacity_bytes(), in.memory_used_bytes(), in.disk_free_bytes(),
+                    in.memory_reclaimable_bytes()};
   out->versions = catalog_proto::FromProto(in.versions());
   return OkStatus();
 }

@@ -603,6 +603,7 @@ void ToProto(const ShardStats& value, peer::ShardStats* out) {
   out->set_searches_per_second(value.searches_per_second);
   out->set_writes_per_second(value.writes_per_second);
   for (const std::string& name : value.ivf_fields) out->add_ivf_fields(name);
+  out->set_shrinkable_index_bytes(value.shrinkable_index_bytes);
 }
 
 Status FromProto(const peer::ShardStats& message, ShardStats* out) {
@@ -616,7 +617,8 @@ Status FromProto(const peer::ShardStats& message, ShardStats* out) {
           .vector_bytes = message.vector_bytes(),
           .searches_per_second = message.searches_per_second(),
           .writes_per_second = message.writes_per_second(),
-          .ivf_fields = {message.ivf_fields().begin(), message.ivf_fields().end()}};
+          .ivf_fields = {message.ivf_fields().begin(), message.ivf_fields().end()},
+          .shrinkable_index_bytes = message.shrinkable_index_bytes()};
   return OkStatus();
 }
 

@@ -90,7 +90,7 @@ class BatchReader {
 
 CodeStore::CodeStore(Quantization quantization, const VectorSpace& space, const Graph& graph,
                      EpochManager& epochs, const std::atomic<uint64_t>& slot_count,
-                     MemoryLimit* memory)
+                     MemoryGovernor* memory)
     : quantization_(quantization),
       space_(space),
       graph_(graph),
@@ -164,10 +164,8 @@ void CodeStore::TrainIfDue(uint64_t live_count) {
         slot_count_.load(std::memory_order_relaxed) *
         (CodeBytes(quantization_, space_.metric(), static_cast<uint32_t>(space_.dimension())) +
          sizeof(float));
-    if (memory_ == nullptr || memory_->Reserve(bytes).ok()) {
-      Train(live_count);
-      if (memory_ != nullptr) memory_->Unreserve(bytes);
-    }
+    MemoryReservation reservation(memory_);
+    if (reservation.Resize(bytes).ok()) Train(live_count);
   }
   train_mutex_.Unlock();
 }

@@ -4,7 +4,7 @@
 #include <memory>
 #include <vector>
 
-#include "base/memory_limit.h"
+#include "base/memory_governor.h"
 #include "base/mutex.h"
 #include "index/hnsw/graph/graph.h"
 #include "index/hnsw/memory/epoch.h"
@@ -37,7 +37,7 @@ class CodeStore {
  public:
   // `quantization` must be the result of EffectiveQuantization.
   CodeStore(Quantization quantization, const VectorSpace& space, const Graph& graph,
-            EpochManager& epochs, const std::atomic<uint64_t>& slot_count, MemoryLimit* memory);
+            EpochManager& epochs, const std::atomic<uint64_t>& slot_count, MemoryGovernor* memory);
 
   // Returns nullptr until the quantizer has been trained.
   const CodeSet* current() const { return current_.load(std::memory_order_acquire); }
@@ -111,7 +111,7 @@ class CodeStore {
   const Graph& graph_;
   EpochManager& epochs_;
   const std::atomic<uint64_t>& slot_count_;
-  MemoryLimit* const memory_;  // Null means unlimited.
+  MemoryGovernor* const memory_;  // Null means unlimited.
 
   std::atomic<CodeSet*> current_{nullptr};
   // Number of retrainings caused by an out-of-range vector while MustCoverAllVectors() is true.

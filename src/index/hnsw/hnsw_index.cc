@@ -31,13 +31,14 @@ uint64_t HnswIndex::ExpectedBytes(uint64_t count) const {
 }
 
 StatusOr<std::unique_ptr<Hnsw>> HnswIndex::Open(std::shared_ptr<const FieldVectors> vectors,
-                                                const std::string* path) const {
+                                                const std::string* path) {
   const VectorConfig& field = settings();
   HnswOptions options;
   options.runtime = context_->runtime;
   options.vector_source = std::move(vectors);
-  options.cache_budget = context_->cache_budget;
+  options.cache_budget = context_->caches();
   options.memory = context_->memory;
+  options.load_reservation = &reservation;
   options.on_disk = field.on_disk;
   options.dimension = field.dimension;
   options.metric = field.metric;
@@ -65,6 +66,7 @@ Status HnswIndex::FinishLoad(const FieldVectors& vectors) {
       for (; it != slots.end() && it->first == fingerprint && it->second != kNoSlot; ++it) {
         graph.RestoreVector(std::exchange(it->second, kNoSlot), vector);
         ++restored_count;
+        reservation.MarkAllocated(vector.size() * ComponentBytes(settings().datatype));
       }
     };
     if (!slots.empty()) VECTRON_RETURN_IF_ERROR(vectors.ForEach(restore));

@@ -25,7 +25,7 @@ class HnswIndex final : public SlotIndex<Hnsw> {
 
  private:
   StatusOr<std::unique_ptr<Hnsw>> Open(std::shared_ptr<const FieldVectors> vectors,
-                                       const std::string* path) const override;
+                                       const std::string* path) override;
   // If the checkpoint has no codes, gives each slot its vector from the store, and deletes the
   // slots whose vectors the store no longer has.
   Status FinishLoad(const FieldVectors& vectors) override;

@@ -4,7 +4,7 @@
 #include <memory>
 
 #include "base/cache_budget.h"
-#include "base/memory_limit.h"
+#include "base/memory_governor.h"
 #include "base/runtime.h"
 #include "index/common/search_options.h"
 #include "index/common/vector_source.h"
@@ -27,7 +27,9 @@ struct HnswOptions {
   uint64_t slots_max = kSlotsMax;  // Put fails beyond this many slots.
   // Quantizer training is postponed while the new codes would exceed this limit. Null means
   // unlimited.
-  MemoryLimit* memory = nullptr;
+  MemoryGovernor* memory = nullptr;
+  // If this is not null, Load reports to it the memory that it allocates.
+  MemoryReservation* load_reservation = nullptr;
   // Has the original vectors, of which the index keeps a cache. A search fails if it cannot read
   // one. If null, as in tests and benchmarks, the index keeps all vectors and cannot be loaded.
   std::shared_ptr<const VectorSource> vector_source;

@@ -538,7 +538,7 @@ TEST(Index, CancellationAbortsSearch) {
 
 TEST(Index, QuantizerTrainingWaitsUntilItsCodesFitTheMemoryLimit) {
   uint64_t used_bytes = 1 << 30;
-  MemoryLimit memory(1 << 30, [&] { return used_bytes; });
+  MemoryGovernor memory(1 << 30, [&] { return used_bytes; });
   HnswOptions options = OptionsOf(8);
   options.memory = &memory;
   const auto index = MakeIndex(options);

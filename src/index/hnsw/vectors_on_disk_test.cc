@@ -328,11 +328,13 @@ class CachedVectors : public VectorsOnDisk {
   }
   void SetOtherBytes(uint64_t bytes) {
     other_bytes_ = bytes;
-    budget_.Tick();
+    memory_.Tick();
   }
 
   uint64_t other_bytes_ = 0;
-  CacheBudget budget_{kLimitBytes, [this] { return other_bytes_ + budget_.cached_bytes(); }};
+  MemoryGovernor memory_{kLimitBytes,
+                         [this] { return other_bytes_ + memory_.caches().cached_bytes(); }};
+  CacheBudget& budget_ = memory_.caches();
 };
 
 TEST_F(CachedVectors, EvictionAndRefillChangeNeitherResultsNorRequiredMemory) {
@@ -365,7 +367,7 @@ TEST_F(CachedVectors, EvictionAndRefillChangeNeitherResultsNorRequiredMemory) {
 
 TEST_F(CachedVectors, CacheStopsGrowingAtItsBudget) {
   constexpr uint64_t kRoomBytes = 1000 * kRowBytes;
-  SetOtherBytes(budget_.memory_limit().high_watermark_bytes() - kLimitBytes / 10 - kRoomBytes);
+  SetOtherBytes(memory_.soft_limit_bytes() - kRoomBytes);
   const auto index = testing::CreateOrDie(Options());
   const Vectors vectors = ClusteredVectors(kDiskCount, kDiskDimension, 1);
   Add(*index, vectors);
@@ -407,7 +409,7 @@ TEST_F(CachedVectors, BatchOfInsertionsDoesNotKeepEvictedVectorsInMemory) {
   index->IndexPending(1);
   EXPECT_EQ(index->ReleaseCache(1), kDiskCount * kRowBytes);
   // If the evicted bytes were still waiting to be freed, the budget would see room for them.
-  SetOtherBytes(budget_.memory_limit().high_watermark_bytes() - kLimitBytes / 10);
+  SetOtherBytes(memory_.soft_limit_bytes());
   EXPECT_FALSE(index->FillCache());
   IndexAll(*index);
   EXPECT_GE(testing::RecallAt10(*index, ClusteredVectors(20, kDiskDimension, 2), 100), 0.95);

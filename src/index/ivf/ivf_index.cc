@@ -28,7 +28,7 @@ constexpr std::chrono::seconds kQuietTime{5};
 constexpr uint64_t kUnmergedDivisor = 8;
 constexpr std::chrono::seconds kCleanupRetryDelay{30};
 
-uint64_t BufferBytesOf(const MemoryLimit* memory) {
+uint64_t BufferBytesOf(const MemoryGovernor* memory) {
   size_t bytes = 16 << 20;
   if (memory != nullptr) memory->ClampToFraction(&bytes, 128);
   return TestValueOr(&TestConfig::ivf_buffer_bytes, bytes);
@@ -174,7 +174,7 @@ Status IvfIndex::InsertSome(const LiveNumbers& live) {
   VECTRON_RETURN_IF_ERROR(updater_->failure());
   if (!updater_->IsBufferFull()) return OkStatus();
   // On a full disk, reads go on from memory for as long as there is any.
-  const MemoryLimit* const memory = context_->memory;
+  const MemoryGovernor* const memory = context_->memory;
   const Status written = Checkpoint();
   return written.ok() || memory == nullptr || memory->Fits(0) ? OkStatus() : written;
 }

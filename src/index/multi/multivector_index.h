@@ -26,13 +26,13 @@ class MultivectorIndex final : public SlotIndex<MultivectorSet> {
 
  private:
   StatusOr<std::unique_ptr<MultivectorSet>> Open(std::shared_ptr<const FieldVectors> vectors,
-                                                 const std::string* path) const override {
+                                                 const std::string* path) override {
     const MultivectorSetOptions options{.runtime = context_->runtime,
                                         .dimension = settings().dimension,
                                         .metric = settings().metric,
                                         .datatype = settings().datatype,
                                         .vector_source = std::move(vectors),
-                                        .cache_budget = context_->cache_budget,
+                                        .cache_budget = context_->caches(),
                                         .on_disk = settings().on_disk};
     if (path != nullptr) return MultivectorSet::Load(options, *path);
     return std::make_unique<MultivectorSet>(options);

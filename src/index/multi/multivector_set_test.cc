@@ -8,6 +8,7 @@
 #include <roaring/roaring.hh>
 #include <set>
 
+#include "base/memory_governor.h"
 #include "base/runtime.h"
 #include "base/thread.h"
 #include "index/testing/fake_vector_source.h"
@@ -116,7 +117,8 @@ TEST(MultivectorSetTest, CheckpointMatchesSnapshotAndDetectsCorruption) {
 
 TEST(MultivectorSetTest, SearchReadsEvictedDocumentsInBatchesAndCachesThemIfThereIsRoom) {
   uint64_t used_bytes = 0;
-  CacheBudget budget(1 << 30, [&] { return used_bytes; });
+  MemoryGovernor memory(1 << 30, [&] { return used_bytes; });
+  CacheBudget& budget = memory.caches();
   const auto source = std::make_shared<testing::FakeVectorSource>();
   MultivectorSetOptions options = Options(Metric::kL2);
   options.vector_source = source;
@@ -133,14 +135,14 @@ TEST(MultivectorSetTest, SearchReadsEvictedDocumentsInBatchesAndCachesThemIfTher
   EXPECT_EQ(source->read_count, 0u);
 
   used_bytes = 1 << 30;
-  budget.Tick();
+  memory.Tick();
   EXPECT_EQ(index.Search(query, {}).value(), expected);
   EXPECT_EQ(source->batch_count, 4u);
   EXPECT_FALSE(index.HasVectorsInMemory());
   EXPECT_EQ(index.Stats().cached_bytes, 0u);
 
   used_bytes = 0;
-  budget.Tick();
+  memory.Tick();
   EXPECT_EQ(index.Search(query, {}).value(), expected);
   EXPECT_TRUE(index.HasVectorsInMemory());
   index.Delete(0);

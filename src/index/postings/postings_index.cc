@@ -124,7 +124,7 @@ Status PostingsIndex::EndBatch(const NumberSet*, const LiveNumbers& live) {
   VECTRON_RETURN_IF_ERROR(MergeWhile(MergeRule::kSmall, live));
   if (UnsavedOf(*postings()).bytes < kUnsavedBytesMax) return OkStatus();
   // On a full disk, reads go on from memory for as long as there is any.
-  const MemoryLimit* const memory = context_->memory;
+  const MemoryGovernor* const memory = context_->memory;
   const Status written = MergeWhile(MergeRule::kToFile, live);
   return written.ok() || memory == nullptr || memory->Fits(0) ? OkStatus() : written;
 }

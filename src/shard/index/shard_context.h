@@ -20,7 +20,6 @@ struct ShardContext final : index::IndexContext {
         directory(std::move(dir)) {
     runtime = environment.runtime;
     memory = environment.memory;
-    cache_budget = environment.cache_budget;
     pages = environment.pages;
     elastic_pages = environment.elastic_pages;
     checkpoints = {options.checkpoint_interval, options.checkpoint_changed_fraction,

@@ -96,7 +96,7 @@ TEST_F(StoredIndexesTest, TheScrubReplacesADamagedIndex) {
 TEST_F(StoredIndexesTest, ABuildShowsProgressAndADroppedIndexLeavesNoFile) {
   Put(0, kCount);
   std::atomic<bool> is_paused = true;
-  ASSERT_TRUE(background_.TrySubmit([&] { is_paused.wait(true); }));
+  scheduler_->Submit(Scheduler::Priority::kHigh, [&] { is_paused.wait(true); });
   shard_->Declare(declared_);
   EXPECT_EQ(shard_->Stats().unindexed_payload_count, kCount);
   Put(0, 10, kCount);  // Writes do not wait for the build.

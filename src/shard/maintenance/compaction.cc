@@ -152,7 +152,7 @@ Status Compaction::Commit() {
   return state_->database().Flush();
 }
 
-Runtime& Compaction::runtime() const { return *state_->indexes.context().environment.runtime; }
+Runtime& Compaction::runtime() const { return *state_->indexes.context().runtime; }
 
 Status Compaction::CheckActive() const {
   if (state_->indexes.context().is_closing)

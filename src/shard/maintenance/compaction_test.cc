@@ -168,6 +168,7 @@ TEST_F(CompactionTest, KeepsConcurrentWrites) {
 using RestoreUnderMemoryLimitTest = CompactionTest;
 
 TEST_F(RestoreUnderMemoryLimitTest, FreesTheOldIndexFirstAndFailsIfThatIsNotEnough) {
+  options_.large_index_bytes = 1;
   Start();
   Fill(100);
   const std::string snapshot = dir_.Join("snapshot");
@@ -176,15 +177,18 @@ TEST_F(RestoreUnderMemoryLimitTest, FreesTheOldIndexFirstAndFailsIfThatIsNotEnou
     constexpr uint64_t kLimit = 1 << 30;
     // The callback reports the memory in use. With `has_enough_memory`, usage drops to 0 once the
     // old index is freed. Otherwise it stays at the limit.
-    MemoryLimit memory(kLimit, [&] {
-      return has_enough_memory && shard_ != nullptr && shard_->Stats().unindexed_vector_count > 0
+    bool is_limited = false;
+    MemoryGovernor memory(kLimit, [&] {
+      return !is_limited || (has_enough_memory && shard_->Stats().unindexed_vector_count > 0)
                  ? 0
                  : kLimit;
     });
     ShardEnvironment environment = Environment();
     environment.memory = &memory;
     Kill();
+    is_limited = false;
     shard_ = Shard::Open(options_, environment).value();
+    is_limited = true;
     IndexAllVectors();
     EXPECT_EQ(ReasonOf(shard_->RestoreSnapshot(snapshot)),
               has_enough_memory ? Reason::kNone : Reason::kMemoryFull);

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "model/payload/index.h"
-#include "shard/shard_state.h"
+#include "shard/state/shard_state.h"
 
 namespace vectron::shard {
 

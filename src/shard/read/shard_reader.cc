@@ -21,7 +21,7 @@ namespace vectron::shard {
 namespace {
 
 const Clock& ClockOf(const ReadContext& context) {
-  return *context.state().indexes.context().environment.runtime;
+  return *context.state().indexes.context().runtime;
 }
 
 }  // namespace

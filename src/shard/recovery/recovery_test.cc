@@ -534,7 +534,7 @@ TEST_F(ShardRecoveryTest, CheckpointWaitsForVectorsToBeIndexed) {
   WriteMany(60, &random);
   shard_->RequestFlush();
   shard_->Tick();
-  background_.Stop();
+  AwaitSteps(Scheduler::Priority::kDisk);
   EXPECT_THAT(FilesIn(StateDir(), ".vectors"), ::testing::IsEmpty());
   // Skipping the checkpoint loses no data.
   Kill();

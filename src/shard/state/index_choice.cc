@@ -2,26 +2,95 @@
 
 #include <algorithm>
 #include <memory>
+#include <optional>
 #include <vector>
 
+#include "base/coverage_mark.h"
 #include "base/logging.h"
+#include "base/retry_window.h"
 #include "index/factory.h"
 
 namespace vectron::shard {
 namespace {
 
-using Settings = model::IndexSettings;
+using index::IndexKind;
 
-// Returns the numbers of the fields whose kind of index is open.
-std::vector<size_t> OpenFieldsOf(const ShardState& state, const Schema& schema) {
-  std::vector<size_t> fields;
-  for (size_t field_number = 0; field_number < schema.size(); ++field_number) {
-    if (!schema.field_state(field_number).is_vacant && SupportsIvf(schema.vector(field_number)) &&
-        state.indexes.SettingsOf(schema, field_number).index.kind() == Settings::KIND_AUTO) {
-      fields.push_back(field_number);
-    }
+// See ShardOptions::large_index_bytes.
+constexpr uint64_t kWorthwhileSavingDivisor = 4;
+constexpr uint64_t kUnreservedDivisor = 16;
+// An index that is being replaced may gain one point for this many that its replacement has taken.
+// If such indexes fill the memory up to the soft limit, they then stay below the high watermark.
+constexpr uint64_t kReplacedPointsPerNewPoint = 16;
+
+// A dense or multivector field, and the kinds of index that its settings allow.
+struct FieldKinds {
+  uint64_t BytesOf(const IndexKind* kind) const { return kind->estimate_bytes(settings, count); }
+  // Returns how much more memory the first kind takes than the second, or 0.
+  uint64_t Difference(const IndexKind* larger, const IndexKind* smaller) const {
+    return BytesOf(larger) - std::min(BytesOf(larger), BytesOf(smaller));
+  }
+
+  size_t number;
+  VectorConfig settings;
+  uint64_t count;  // Of its vectors. It is at least 1, so that kinds differ in size.
+  const IndexKind* serving;
+  // These two are the same if the settings pin the kind.
+  const IndexKind* fastest;
+  const IndexKind* smallest;
+};
+
+std::vector<FieldKinds> FieldsOf(const ShardState& state, const ReadView& view) {
+  const Schema& schema = view.schema();
+  std::vector<FieldKinds> fields;
+  for (size_t number = 0; number < schema.size(); ++number) {
+    if (schema.field_state(number).is_vacant || schema.vector(number).is_sparse()) continue;
+    const VectorConfig settings = state.indexes.SettingsOf(schema, number);
+    const std::vector<const IndexKind*> kinds =
+        settings.index.kind() == model::IndexSettings::KIND_AUTO
+            ? index::KindsFor(settings)
+            : std::vector{&index::KindOf(settings)};
+    fields.push_back({number, settings,
+                      std::max<uint64_t>(view.state.totals.vector_counts[number], 1),
+                      &index::KindOf(schema.vector(number)), kinds.front(), kinds.back()});
   }
   return fields;
+}
+
+// Returns the index that is being built to replace the one of `field`, or null.
+const Index* ReplacementOf(const FieldKinds& field, const IndexSet::Members& members) {
+  for (const IndexSet::Member& member : *members) {
+    if (IsRebuild(member) && member.index->definition().field_number() == field.number)
+      return member.index.get();
+  }
+  return nullptr;
+}
+
+// Makes the smallest kind serve the field at once, if another one does. The new index is behind.
+Status DropForSmallest(ShardState& state, size_t field_number) {
+  MutexLock lock(state.apply_mutex);
+  const ReadViewPtr view = state.view();
+  for (const FieldKinds& field : FieldsOf(state, *view)) {
+    if (field.number != field_number || field.Difference(field.serving, field.smallest) == 0)
+      continue;
+    CoverageMark("index_dropped_for_memory");
+    const auto descriptor = std::make_shared<ShardDescriptor>(*view->store->descriptor());
+    descriptor->vectors[field_number].index.set_kind(field.smallest->setting);
+    VECTRON_RETURN_IF_ERROR(state.ChangeDescriptor(descriptor));
+    VECTRON_LOG_WARN(
+        "shard {}: dropped the {} index of vector field \"{}\" for lack of memory; rebuilding it "
+        "as {}",
+        state.shard_id().value(), field.serving->name, field.settings.name, field.smallest->name);
+  }
+  return OkStatus();
+}
+
+// Call when a serving index of `bytes` does not fit. Returns whether to stop waiting for memory.
+bool IsShortageLasting(ShardState& state, uint64_t bytes) {
+  const ShardContext& context = state.indexes.context();
+  const TimePoint now = context.runtime->Now();
+  TimePoint since = TimePoint::max();
+  if (state.short_of_memory_since.compare_exchange_strong(since, now)) since = now;
+  return now >= since + state.memory_wait.load() || bytes > context.memory->soft_limit_bytes();
 }
 
 }  // namespace
@@ -30,45 +99,104 @@ bool IsRebuild(const IndexSet::Member& member) {
   return member.role == IndexSet::Role::kDeclared && member.index->definition().has_field();
 }
 
-IndexChoices IndexChoicesOf(const ShardState& state) {
+StatusOr<bool> ReserveOrReplace(ShardState& state, const IndexSet::Member& member) {
+  Index& index = *member.index;
+  const ShardContext& context = state.indexes.context();
   const ReadViewPtr view = state.view();
-  const Schema& schema = view->schema();
-  IndexChoices choices;
-  for (const size_t field_number : OpenFieldsOf(state, schema)) {
-    (UsesIvf(schema.vector(field_number)) ? choices.saved_graph_bytes : choices.graph_bytes) +=
-        index::KindsFor(schema.vector(field_number))
-            .front()
-            ->estimate_bytes(state.indexes.SettingsOf(schema, field_number),
-                             std::max<uint64_t>(view->state.totals.vector_counts[field_number], 1));
+  const size_t number = index.definition().field_number();
+  const uint64_t expected_bytes = index.ExpectedBytes(view->state.totals.vector_counts[number]);
+  const uint64_t loaded_bytes = index.Stats().memory_bytes;
+  const uint64_t bytes = expected_bytes - std::min(expected_bytes, loaded_bytes);
+  if (context.memory == nullptr || bytes <= index.reservation.bytes())
+    return index.reservation.Resize(bytes).ok();
+  if (bytes - index.reservation.bytes() < context.options.large_index_bytes / kUnreservedDivisor)
+    return true;
+
+  const std::vector<FieldKinds> fields = FieldsOf(state, *view);
+  const auto field = std::find_if(fields.begin(), fields.end(), [number](const FieldKinds& each) {
+    return each.number == number;
+  });
+  if (field == fields.end()) return true;  // The field has just been added or removed.
+  const IndexKind* const kind = &index::KindOf(index.settings());
+  // The alternative to a rebuild is to keep the serving index, unless the rebuild saves memory.
+  const bool has_alternative =
+      IsRebuild(member) ? field->Difference(field->serving, kind) == 0
+                        : field->Difference(kind, field->smallest) >
+                              context.options.large_index_bytes / kWorthwhileSavingDivisor;
+  const MemoryNeed need = has_alternative ? MemoryNeed::kPreferred : MemoryNeed::kRequired;
+  const Status reserved = index.reservation.ReclaimAndResize(bytes, need);
+  if (reserved.ok()) {
+    state.short_of_memory_since = TimePoint::max();
+    return true;
   }
-  for (const IndexSet::Members members = state.indexes.members(); const auto& member : *members) {
-    const size_t field_number = member.index->definition().field_number();
-    if (IsRebuild(member) && field_number < schema.size() &&
-        UsesIvf(member.index->settings()) != UsesIvf(schema.vector(field_number))) {
-      (UsesIvf(member.index->settings()) ? choices.is_moving_to_ivf : choices.is_moving_to_graph) =
-          true;
-    }
+  if (IsRebuild(member)) return reserved;
+
+  const uint64_t rebuilt_bytes = field->BytesOf(kind);
+  if (loaded_bytes == 0 && rebuilt_bytes < bytes / 8 * 7 &&
+      context.memory->Fits(rebuilt_bytes, need)) {
+    state.indexes.Rebuild(member.index);
+    return false;
   }
-  return choices;
+  if (!has_alternative || !IsShortageLasting(state, bytes)) return reserved;
+  VECTRON_RETURN_IF_ERROR(DropForSmallest(state, number));
+  return false;
 }
 
-void ChooseIndexKind(ShardState& state, Settings::Kind kind) {
+IndexSizes IndexSizesOf(const ShardState& state) {
   const ReadViewPtr view = state.view();
-  for (const size_t field_number : OpenFieldsOf(state, view->schema()))
-    state.indexes.Choose(field_number, kind);
+  const IndexSet::Members members = state.indexes.members();
+  IndexSizes sizes;
+  for (const FieldKinds& field : FieldsOf(state, *view)) {
+    sizes.shrinkable_bytes += field.Difference(field.serving, field.smallest);
+    if (field.fastest != field.smallest)
+      sizes.growth_bytes += field.Difference(field.fastest, field.serving);
+    const Index* const replacement = ReplacementOf(field, members);
+    if (replacement == nullptr) continue;
+    const IndexKind* const next = &index::KindOf(replacement->settings());
+    sizes.is_shrinking |= field.Difference(field.serving, next) > 0;
+    sizes.is_growing |= field.Difference(next, field.serving) > 0;
+  }
+  return sizes;
 }
 
-Status AbandonGraphs(ShardState& state) {
-  MutexLock lock(state.apply_mutex);
+Status SetIndexSize(ShardState& state, IndexSize size) {
   const ReadViewPtr view = state.view();
-  std::vector<size_t> fields = OpenFieldsOf(state, view->schema());
-  std::erase_if(fields, [&](size_t number) { return UsesIvf(view->schema().vector(number)); });
-  if (fields.empty()) return OkStatus();
-  VECTRON_LOG_WARN("shard {}: its graphs do not fit into memory; building IVF indexes instead",
-                   state.shard_id().value());
-  const auto descriptor = std::make_shared<ShardDescriptor>(*view->store->descriptor());
-  for (const size_t number : fields) descriptor->vectors[number].index.set_kind(Settings::KIND_IVF);
-  return state.ChangeDescriptor(descriptor);
+  // Nobody searches the target of a resharding while it is being filled.
+  if (size == IndexSize::kSmallest && view->state.resharding.is_filling())
+    size = IndexSize::kSmallestAtOnce;
+  const bool was_shrinking = IndexSizesOf(state).is_shrinking;
+  for (const FieldKinds& field : FieldsOf(state, *view)) {
+    state.indexes.Choose(field.number,
+                         (size == IndexSize::kFastest ? field.fastest : field.smallest)->setting);
+    if (size == IndexSize::kSmallestAtOnce && field.serving != field.smallest)
+      VECTRON_RETURN_IF_ERROR(DropForSmallest(state, field.number));
+  }
+  if (!IndexSizesOf(state).is_shrinking) {
+    state.point_count_before_shrinking = 0;
+  } else if (!was_shrinking || state.point_count_before_shrinking == 0) {
+    state.point_count_before_shrinking = view->state.hash.point_count;
+  }
+  return OkStatus();
+}
+
+Status CheckIndexesMayGrow(const ShardState& state) {
+  const uint64_t count_before = state.point_count_before_shrinking;
+  const MemoryGovernor* const memory = state.indexes.context().memory;
+  if (count_before == 0 || memory == nullptr || memory->SpareBytes() > 0) return OkStatus();
+  const ReadViewPtr view = state.view();
+  const uint64_t count = view->state.hash.point_count;
+  const IndexSet::Members members = state.indexes.members();
+  for (const FieldKinds& field : FieldsOf(state, *view)) {
+    const Index* const replacement = ReplacementOf(field, members);
+    if (replacement == nullptr || replacement->is_current) continue;
+    const double progress =
+        static_cast<double>(replacement->cursor) / static_cast<double>(view->live->end());
+    const auto replaced_count = static_cast<uint64_t>(progress * static_cast<double>(count));
+    if (count > count_before + replaced_count / kReplacedPointsPerNewPoint)
+      return RecoveringError(
+          "writes to this shard are slowed down while it builds a smaller index");
+  }
+  return OkStatus();
 }
 
 }  // namespace vectron::shard

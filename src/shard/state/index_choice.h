@@ -6,16 +6,34 @@
 
 namespace vectron::shard {
 
-// Which kind of index serves a dense field whose settings leave that open (ADR 96). Each replica
-// decides for itself, and records the kind in its descriptor.
+// These functions choose the kind of index for the vector fields whose settings leave it open, and
+// obtain the memory for it (ADR 96). Each replica decides for itself, and records the kind that
+// serves a field in its descriptor. They are thread-safe, and callers must not hold the apply
+// mutex.
 
-// Whether the index is to replace the one that serves its field.
+// Returns whether the index is being built to replace the one that serves its field.
 bool IsRebuild(const IndexSet::Member& member);
 
-IndexChoices IndexChoicesOf(const ShardState& state);
-// The new indexes replace the old ones once the indexer has built them.
-void ChooseIndexKind(ShardState& state, model::IndexSettings::Kind kind);
-// Drops graphs that cannot be loaded at once. The IVF indexes in their place are behind.
-Status AbandonGraphs(ShardState& state);
+// Reserves the memory that an index which is behind still needs to become current. The caller must
+// have claimed the index. Every index passes through here before it is loaded or built, whether at
+// a start, after unloading, from a snapshot or a backup, or after damage.
+//
+// If a serving index does not fit, even after idle shards have been unloaded, this tries in order:
+// - building it from the store, if its saved files have many points that were deleted since
+// - waiting up to ShardState::memory_wait for other shards to become idle
+// - the smallest kind of index that the field allows.
+// Returns false if it has put another index in the place of this one, and MEMORY_FULL if the caller
+// should try again later.
+StatusOr<bool> ReserveOrReplace(ShardState& state, const IndexSet::Member& member);
+
+// Leaves IndexSizes::memory_bytes at 0.
+IndexSizes IndexSizesOf(const ShardState& state);
+// Declares the indexes of that size. The indexer builds them.
+Status SetIndexSize(ShardState& state, IndexSize size);
+
+// While an index is being replaced for lack of memory, it must not grow faster than its replacement
+// is built. Returns UNAVAILABLE, which callers retry, if writes that add vectors should wait for
+// that.
+Status CheckIndexesMayGrow(const ShardState& state);
 
 }  // namespace vectron::shard

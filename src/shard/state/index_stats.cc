@@ -43,6 +43,7 @@ ShardStats StatsOf(const ShardState& state) {
   stats.point_count = view->state.hash.point_count;
   stats.vector_bytes = totals.vector_bytes;
   stats.index_bytes = IndexBytesOf(state);
+  stats.shrinkable_index_bytes = std::min(IndexSizesOf(state).shrinkable_bytes, stats.index_bytes);
   stats.store_bytes = state.database().Stats().disk_bytes;
   std::array<uint64_t, kVectorFieldsMax> unindexed{};
   for (const IndexSet::Member& member : *members) {

@@ -25,13 +25,22 @@ constexpr size_t kStepBytesMax = 2 << 20;
 // Writes wait while an index catches up with at most this many last numbers.
 constexpr uint64_t kLastNumbersMax = 8'192;
 constexpr uint64_t kProgressLogNumbers = 1 << 18;
-// DoIndexerWork gives other shards a turn after this long.
-constexpr std::chrono::milliseconds kIndexerSlice{200};
+// The indexer gives other shards a turn after this long.
+constexpr std::chrono::milliseconds kIndexerSlice{50};
 constexpr std::chrono::milliseconds kClaimPollPeriod{1};
 constexpr std::chrono::seconds kCatchUpSavePeriod{10};
 // Searches switch to a rebuilt index once it has at most this many unindexed vectors. Under
 // constant writes, the number never reaches 0.
 constexpr uint64_t kSwitchBacklogMax = 1'000;
+
+// See the invariant of IndexDirectory.
+Status SaveManifest(ShardState& state) {
+  IndexDirectory& directory = state.indexes.context().directory;
+  std::vector<SavedIndex> indexes = state.indexes.Saved();
+  if (directory.IsSaved(indexes)) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(state.database().Flush());
+  return directory.Save(std::move(indexes));
+}
 
 // Passes the next points of `view` to `indexes`, which the caller has claimed.
 Status ReadStep(ShardState& state, const ReadView& view, std::vector<IndexPtr>* indexes) {
@@ -101,25 +110,27 @@ Status StepAndJoin(ShardState& state, std::vector<IndexPtr>* indexes) {
   for (const IndexPtr& index : *indexes) {
     index->DropDead(*view->live);
     index->is_current = true;
+    index->reservation.Release();
   }
   state.PublishIndexes();
   return OkStatus();
 }
 
-// A second graph of a field is built only while both fit in memory.
-Status CheckMemoryFor(const ShardState& state, const Member& member) {
-  const MemoryLimit* const memory = state.indexes.context().environment.memory;
-  if (memory == nullptr || !IsRebuild(member)) return OkStatus();
-  const Index& index = *member.index;
-  if (&index::KindOf(index.settings()) != index::KindsFor(index.settings()).front())
-    return OkStatus();
-  const uint64_t bytes = index.ExpectedBytes(
-      state.view()->state.totals.vector_counts[index.definition().field_number()]);
-  return memory->CheckGrowth(bytes - std::min(bytes, index.Stats().memory_bytes));
+// Building an index can take hours, so a restart must not begin again.
+void SaveProgress(ShardState& state) {
+  const TimePoint now = state.indexes.context().runtime->Now();
+  TimePoint due = TimePoint::max();
+  if (state.save_progress_at.compare_exchange_strong(due, now + kCatchUpSavePeriod)) return;
+  if (now < due || !state.save_mutex.TryLock()) return;
+  state.save_progress_at = TimePoint::max();
+  SaveManifest(state).IgnoreError();
+  state.save_mutex.Unlock();
 }
 
-// Advances those of `behind` that are the least behind. Returns false if others are doing so.
-StatusOr<bool> CatchUpStep(ShardState& state, std::vector<Member> behind) {
+// Advances those of `behind` that are the least behind. Returns false if it could advance none,
+// because other threads are doing so or they have been replaced. Returns MEMORY_FULL if it could
+// advance none, and one lacks memory.
+StatusOr<bool> CatchUpStep(ShardState& state, const std::vector<Member>& behind) {
   // What is built here outlives any request.
   const BudgetScope unlimited(nullptr);
   std::vector<IndexPtr> claimed;
@@ -130,23 +141,29 @@ StatusOr<bool> CatchUpStep(ShardState& state, std::vector<Member> behind) {
   for (const Member& member : behind) by_cursor.emplace_back(member.index->cursor, &member);
   std::sort(by_cursor.rbegin(), by_cursor.rend());
   std::vector<IndexPtr> indexes;
+  Status refusal;
   for (const auto& [cursor, member] : by_cursor) {
     if (!indexes.empty() && cursor != indexes.front()->cursor) break;
     if (member->index->is_claimed.exchange(true)) continue;
     claimed.push_back(member->index);
     // It may have become current, or failed and been replaced, since it was listed.
     if (member->index->is_current || member->index->is_replaced) continue;
-    const Status fits = CheckMemoryFor(state, *member);
-    fits.ok() ? indexes.push_back(member->index) : state.indexes.Replace(member->index, fits);
+    const StatusOr<bool> reserved = ReserveOrReplace(state, *member);
+    if (reserved.value_or(false)) indexes.push_back(member->index);
+    // A rebuild that has to wait gives back the memory that it has taken so far.
+    if (!reserved.ok() && IsRebuild(*member))
+      state.indexes.Replace(member->index, reserved.status());
+    refusal.Update(reserved.status());
   }
-  if (indexes.empty()) return false;
+  if (indexes.empty()) return refusal.ok() ? StatusOr<bool>(false) : refusal;
   VECTRON_RETURN_IF_ERROR(state.RecordIfCorrupt(StepAndJoin(state, &indexes)));
-  // Building a large index leaves much of the heap free.
-  if (!indexes.empty() && indexes.front()->is_current &&
-      state.view()->state.hash.point_count > kLastNumbersMax) {
-    ReleaseFreeHeap();
+  if (indexes.empty()) return false;
+  if (!indexes.front()->is_current) {
+    SaveProgress(state);
+  } else if (state.view()->state.hash.point_count > kLastNumbersMax) {
+    ReleaseFreeHeap();  // Building a large index leaves much of the heap free.
   }
-  return !indexes.empty();
+  return true;
 }
 
 Status CheckMayCatchUp(const ShardState& state) {
@@ -179,7 +196,7 @@ Status SwitchIfBuilt(ShardState& state, const Member& member) {
 // Does one piece of work, and returns whether there was any.
 StatusOr<bool> IndexerStep(ShardState& state) {
   VECTRON_RETURN_IF_ERROR(CheckMayCatchUp(state));
-  const TimePoint now = state.indexes.context().environment.runtime->Now();
+  const TimePoint now = state.indexes.context().runtime->Now();
   const LiveNumbersPtr live = state.view()->live;
   const IndexSet::Members members = state.indexes.members();
   std::vector<Member> behind;
@@ -197,19 +214,11 @@ StatusOr<bool> IndexerStep(ShardState& state) {
     state.PublishIndexes();
   }
   if (behind.empty()) return has_worked;
-  VECTRON_ASSIGN_OR_RETURN(const bool has_advanced, CatchUpStep(state, std::move(behind)));
+  const StatusOr<bool> has_advanced = CatchUpStep(state, behind);
+  if (!has_advanced.ok()) return has_worked;  // The next Shard::Tick tries again.
   // A read is working on them, but may give up.
-  if (!has_advanced) state.indexes.context().environment.runtime->SleepFor(kClaimPollPeriod);
+  if (!*has_advanced) state.indexes.context().runtime->SleepFor(kClaimPollPeriod);
   return true;
-}
-
-// See the invariant of IndexDirectory.
-Status SaveManifest(ShardState& state) {
-  IndexDirectory& directory = state.indexes.context().directory;
-  std::vector<SavedIndex> indexes = state.indexes.Saved();
-  if (directory.IsSaved(indexes)) return OkStatus();
-  VECTRON_RETURN_IF_ERROR(state.database().Flush());
-  return directory.Save(std::move(indexes));
 }
 
 // An erasure frees disk space, so it must work on a disk that is nearly full. After a crash before
@@ -222,26 +231,24 @@ Status MakeSpaceToSave(ShardState& state, Index& index) {
   return SaveManifest(state);
 }
 
-}  // namespace
-
-Status CatchUp(ShardState& state, std::span<const std::string> keys) {
-  Runtime& runtime = *state.indexes.context().environment.runtime;
-  for (TimePoint next_save_at = runtime.Now() + kCatchUpSavePeriod;;) {
+// Works on the indexes that `is_wanted` selects, until the current view has them all or `until` has
+// passed. Returns whether it has them.
+StatusOr<bool> CatchUpSome(ShardState& state, absl::FunctionRef<bool(const Member&)> is_wanted,
+                           Deadline until) {
+  Runtime& runtime = *state.indexes.context().runtime;
+  for (;;) {
     std::vector<Member> behind;
     {
       const IndexSet::Members members = state.indexes.members();
       const ReadViewPtr view = state.view();
       for (const Member& member : *members) {
         const ReadView::Entry* const entry = view->Find(member.index->key());
-        if (std::find(keys.begin(), keys.end(), member.index->key()) == keys.end() ||
-            (entry != nullptr && entry->index == member.index)) {
-          continue;
-        }
+        if (!is_wanted(member) || (entry != nullptr && entry->index == member.index)) continue;
         if (runtime.Now() < member.retry_at) return member.failure;
         behind.push_back(member);
       }
     }
-    if (behind.empty()) return OkStatus();
+    if (behind.empty() || runtime.Now() >= until) return behind.empty();
     VECTRON_RETURN_IF_ERROR(CheckBudget());
     VECTRON_RETURN_IF_ERROR(CheckMayCatchUp(state));
     VECTRON_ASSIGN_OR_RETURN(const bool has_advanced, CatchUpStep(state, behind));
@@ -251,18 +258,28 @@ Status CatchUp(ShardState& state, std::span<const std::string> keys) {
       if (!has_advanced || member.index->is_current) continue;
       const BudgetScope unlimited(nullptr);
       member.index->Maintain(*state.view()->live).IgnoreError();
-      // Building it can take an hour, so a restart must not begin again.
-      if (runtime.Now() >= next_save_at) {
-        next_save_at = runtime.Now() + kCatchUpSavePeriod;
-        MutexLock lock(state.save_mutex);
-        SaveManifest(state).IgnoreError();
-      }
     }
   }
 }
 
+}  // namespace
+
+Status CatchUp(ShardState& state, std::span<const std::string> keys) {
+  const auto is_wanted = [keys](const Member& member) {
+    return std::find(keys.begin(), keys.end(), member.index->key()) != keys.end();
+  };
+  return CatchUpSome(state, is_wanted, kNoDeadline).status();
+}
+
+StatusOr<bool> LoadDenseIndexesStep(ShardState& state) {
+  const auto is_wanted = [](const Member& member) {
+    return member.role == Role::kServing && member.index->definition().has_field();
+  };
+  return CatchUpSome(state, is_wanted, state.indexes.context().runtime->Now() + kIndexerSlice);
+}
+
 bool DoIndexerWork(ShardState& state) {
-  const Runtime& runtime = *state.indexes.context().environment.runtime;
+  const Runtime& runtime = *state.indexes.context().runtime;
   for (const TimePoint end = runtime.Now() + kIndexerSlice; runtime.Now() < end;) {
     // An index that fails has been logged and replaced. Anything else is tried again later.
     if (!IndexerStep(state).value_or(false)) return false;

@@ -13,8 +13,12 @@ namespace vectron::shard {
 
 // Returns once the current view has those of the indexes with these keys that the shard has, and
 // works on them meanwhile. If the current request is cancelled or times out, the progress is kept.
-// Also fails if one of them has recently failed.
+// Also fails if one of them has recently failed, and with MEMORY_FULL if one does not fit.
 Status CatchUp(ShardState& state, std::span<const std::string> keys);
+
+// Works for a short while on the indexes that serve the dense and multivector fields. Returns
+// whether they are all current. Fails like CatchUp.
+StatusOr<bool> LoadDenseIndexesStep(ShardState& state);
 
 // Works for a short while on indexes that are behind, on their maintenance, and on replacing dense
 // indexes whose settings have changed. Returns whether there is more to do at once.

@@ -79,7 +79,13 @@ ShardState::ShardState(std::string path, std::shared_ptr<const Store> store,
                        const ShardOptions& options, const ShardEnvironment& environment)
     : directory_{std::move(path)},
       first_store_(std::move(store)),
-      indexes(std::make_shared<ShardContext>(options, environment, IndexDirOf(directory_.path))) {}
+      indexes(std::make_shared<ShardContext>(options, environment, IndexDirOf(directory_.path))) {
+  if (environment.memory != nullptr) environment.memory->OnStoreOpened();
+}
+
+ShardState::~ShardState() {
+  if (MemoryGovernor* const memory = indexes.context().memory) memory->OnStoreClosed();
+}
 
 ShardState::Directory::~Directory() {
   if (!is_replaced) return;

@@ -44,6 +44,7 @@ class ShardState {
                                                     const ShardEnvironment& environment);
   ShardState(std::string path, std::shared_ptr<const Store> store, const ShardOptions& options,
              const ShardEnvironment& environment);
+  ~ShardState();
 
   ShardId shard_id() const { return indexes.context().options.shard; }
   const std::string& path() const { return directory_.path; }
@@ -114,6 +115,13 @@ class ShardState {
   std::atomic<bool> is_descriptor_in_log{false};
   // While this is set, no index catches up.
   std::atomic<bool> is_suspended{false};
+  // These belong to the functions of index_choice.h. `memory_wait` is how long an index that does
+  // not fit waits for memory before a smaller kind takes its place.
+  std::atomic<Duration> memory_wait{Duration::zero()};
+  std::atomic<TimePoint> short_of_memory_since{TimePoint::max()};
+  std::atomic<uint64_t> point_count_before_shrinking{0};  // It is 0 if no index is shrinking.
+  // An index that takes long to catch up is next listed in the manifest at this time.
+  std::atomic<TimePoint> save_progress_at{TimePoint::max()};
 
  private:
   // Verifies all files if the state is a received snapshot or was marked corrupt.

@@ -206,9 +206,7 @@ StatusOr<uint64_t> Model::Apply(LogIndex index, const WriteOp& op) {
   return std::visit(ModelWriter{&points_, &id_sets_, index.value()}, op);
 }
 
-ShardFixture::ShardFixture()
-    : background_(&SystemRuntime(),
-                  {.name = "shard-test", .thread_count = 1, .queue_length_max = 16}) {
+ShardFixture::ShardFixture() {
   storage::SharedResources::Options resources;
   resources.env = disk_.env();
   resources_ = std::make_shared<storage::SharedResources>(resources);
@@ -229,13 +227,13 @@ ShardFixture::ShardFixture()
 
 ShardFixture::~ShardFixture() {
   shard_.reset();
-  background_.Stop();
+  scheduler_->Stop();
 }
 
 ShardEnvironment ShardFixture::Environment() {
   return {.runtime = &SystemRuntime(),
           .resources = resources_,
-          .background = &background_,
+          .scheduler = scheduler_,
           .pages = pages_};
 }
 
@@ -319,6 +317,12 @@ std::vector<StatusOr<uint64_t>> ShardFixture::WriteInOneBatch(const std::vector<
     }
   }
   return outcomes;
+}
+
+void ShardFixture::AwaitSteps(Scheduler::Priority priority) {
+  const auto is_done = std::make_shared<std::atomic<bool>>(false);
+  scheduler_->Submit(priority, [is_done] { *is_done = true; });
+  ASSERT_TRUE(Eventually([&] { return is_done->load(); }));
 }
 
 void ShardFixture::MakeDurable() {

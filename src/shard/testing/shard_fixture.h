@@ -73,6 +73,8 @@ class ShardFixture : public ::testing::Test {
   StatusOr<std::vector<consensus::ApplyResult>> ApplyLog(uint64_t first, uint64_t last);
   LogIndex last() const { return LogIndex(log_.size()); }
 
+  // Waits until the steps that are queued with this priority have run.
+  void AwaitSteps(Scheduler::Priority priority);
   // Waits until all applied entries are durable.
   void MakeDurable();
   // Inserts all unindexed vectors into the HNSW graphs.
@@ -98,7 +100,9 @@ class ShardFixture : public ::testing::Test {
 
   testing::TempDir dir_;
   testing::FaultyDisk disk_;
-  ThreadPool background_;
+  // Graphs are built only when a test asks for it.
+  const std::shared_ptr<Scheduler> scheduler_ =
+      std::make_shared<Scheduler>(&SystemRuntime(), Scheduler::Options{.low_thread_count = 0});
   std::shared_ptr<storage::SharedResources> resources_;
   const std::shared_ptr<PageCache> pages_ = std::make_shared<PageCache>(8 << 20);
   ShardOptions options_;

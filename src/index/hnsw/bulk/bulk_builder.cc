@@ -103,19 +103,18 @@ bool BulkBuilder::MaybeStartBatch() {
   const uint64_t count = LimitBatchSize(std::min(backlog, kBatchSizeMax));
   if (count < std::min(count_min, kBatchSizeMax)) return false;
   const uint64_t bytes = CandidateSearch::EstimateBytes(options, slot_count, count);
-  if (options.memory != nullptr && !options.memory->Reserve(bytes).ok()) return false;
+  MemoryReservation reservation(options.memory);
+  if (!reservation.Resize(bytes, MemoryNeed::kPreferred).ok()) return false;
   StartBatch(count);
-  if (options.memory != nullptr) options.memory->Unreserve(bytes);
   return true;
 }
 
-// Writes are rejected above the high watermark. A batch takes at most half of the memory below it,
-// so that it does not cause such rejections and leaves room for the batches of other indexes.
+// A batch takes at most half of the spare memory, so that nothing has to be reclaimed for it and
+// there is room for the batches of other indexes.
 uint64_t BulkBuilder::LimitBatchSize(uint64_t count) const {
-  const MemoryLimit* const memory = core_.options.memory;
+  const MemoryGovernor* const memory = core_.options.memory;
   if (memory == nullptr) return count;
-  const uint64_t watermark = memory->high_watermark_bytes();
-  const uint64_t bytes_max = (watermark - std::min(watermark, memory->UsedBytes())) / 2;
+  const uint64_t bytes_max = memory->SpareBytes() / 2;
   while (count > 0 && CandidateSearch::EstimateBytes(core_.options, core_.SlotCount(), count) +
                               CandidateSearch::kTaskBytesMax >
                           bytes_max) {

@@ -167,11 +167,11 @@ TEST(BulkBuilder, PartitionsLargeGraphOverSeveralBatches) {
   EXPECT_EQ(CountUnreachable(*index), 0u);
 }
 
-TEST(BulkBuilder, UsesOnlyMemoryBelowTheHighWatermark) {
+TEST(BulkBuilder, UsesOnlyMemoryBelowTheSoftLimit) {
   const auto distances_with = [](uint64_t free_bytes) {
     uint64_t used_bytes = 0;
-    MemoryLimit memory(1 << 30, [&] { return used_bytes; });
-    used_bytes = memory.high_watermark_bytes() - free_bytes;
+    MemoryGovernor memory(1 << 30, [&] { return used_bytes; });
+    used_bytes = memory.soft_limit_bytes() - free_bytes;
     HnswOptions options = SmallBatchOptions(16);
     options.memory = &memory;
     const auto index = MakeIndex(options);

@@ -68,7 +68,6 @@ Status CheckpointReader::Read(const std::string& path) {
   VECTRON_RETURN_IF_ERROR(file.Open());
   VECTRON_RETURN_IF_ERROR(CheckOptions(file));
   slot_count_ = file.header().slot_count;
-  if (CacheBudget* const budget = core_.options.cache_budget) budget->MakeRoom(file.size_bytes());
   const Status reserved = reserve_(slot_count_);
   if (!reserved.ok()) return Annotate(reserved, fmt::format("checkpoint {}", path));
   flags_ = std::make_unique<std::atomic<uint8_t>[]>(slot_count_);
@@ -172,6 +171,8 @@ Status CheckpointReader::ForEachRun(const CheckpointFile& file, std::vector<Work
         for (size_t i = next++; i < runs.size() && results[w].ok(); i = next++) {
           read_ahead(i + kReadAhead);
           results[w] = (this->*read)(file, runs[i], &(*workers)[w]);
+          if (MemoryReservation* const reservation = core_.options.load_reservation)
+            reservation->MarkAllocated((*workers)[w].payload.size());
           if (!results[w].ok()) next = runs.size();  // Stop the other threads.
         }
       });
