@@ -51,7 +51,7 @@ def vector_suffixes():
     return [",".join(map(str, row)) for row in rows]
 
 
-def upsert(node, batch, name="big", query=""):
+def upsert(node, batch, name="big"):
     """Writes one batch of distinct vectors, retrying on 429. Returns (status, response)."""
     points = ",".join(
         f'{{"id":{batch * BATCH + i},"vector":[0.5,{batch / 100},{suffix}]}}'
@@ -60,11 +60,11 @@ def upsert(node, batch, name="big", query=""):
 
     def send():
         with contextlib.closing(
-            http.client.HTTPConnection(node.host, node.http_port, 90)
+            http.client.HTTPConnection(node.host, node.http_port, 60)
         ) as connection:
             connection.request(
                 "PUT",
-                f"/collections/{name}/points{query}",
+                f"/collections/{name}/points",
                 f'{{"points":[{points}]}}',
                 {"Content-Type": "application/json"},
             )
@@ -226,16 +226,16 @@ def lead_from_first_node(cluster):
     return ids
 
 
-def test_follower_that_outgrows_its_memory_makes_writes_wait(make_cluster):
+def test_writes_continue_while_a_follower_outgrows_its_memory(make_cluster):
     cluster = make_cluster(node_args=[[], [], ["--memory-limit-bytes=128MiB"]])
     node, _, small_node = cluster.nodes
     create(node, "big", kind="auto")
     lead_from_first_node(cluster)
-    for batch in range(100):  # 78 MiB. Writes stop at 85 MiB, including the rest of the process.
-        status, response = upsert(node, batch, query="?timeout=80")
+    for batch in range(100):  # 78 MiB. The soft limit is 77 MiB, for the whole process.
+        status, response = upsert(node, batch)
         assert status == 200, response
     wait_until(lambda: "as ivf" in small_node.log(), "the IVF index", **SLOW)
-    assert "IVF" not in node.log()
+    assert "memory is short" not in node.log()
     cluster.check_replicas(timeout_s=180)
 
 

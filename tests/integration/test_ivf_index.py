@@ -207,10 +207,9 @@ def test_collection_outgrows_memory_and_returns_to_the_graph(make_server, grpc_a
     assert recall(server, rows, queries) >= 0.95
     assert index_of(server) == ("ivf", "exceeds_memory")
 
-    server.args = ["--memory-limit-bytes=4GiB"]
-    server.restart()
-    assert search(server, rows[7])[0][0]["id"] == 7
+    server.call("POST", f"{PATH}/points/delete", {"points": list(range(100, len(rows)))})
     wait_for_index(server, "hnsw", "fits_in_memory")
+    assert search(server, rows[7])[0][0]["id"] == 7
 
 
 def test_graph_that_no_longer_fits_is_replaced_at_startup(make_server, grpc_api):
