@@ -101,8 +101,13 @@ export function App() {
                 />
               )}
             </Route>
-            <Route path="/query/:name?">
-              {({ name }) => <QueryPage name={name && decodeURIComponent(name)} />}
+            <Route<{ name?: string; question?: string }> path="/query/:name?/:question?">
+              {({ name, question = "" }) => (
+                <QueryPage
+                  name={name && decodeURIComponent(name)}
+                  question={decodeURIComponent(question)}
+                />
+              )}
             </Route>
             <Route path="/requests" component={RequestsPage} />
             <Route path="/backups" component={BackupsPage} />

@@ -88,6 +88,15 @@ def test_an_empty_server_offers_sample_data_and_each_kind_of_search(page, call):
     page.keyboard.press("Enter")
     expect(first_column(results)).to_have_count(2)
 
+    page.get_by_role("link", name="Run a query").click()
+    expect(panel(page, "Request")).to_contain_text(question)
+    button(page, "Run (Ctrl+Enter)").click()
+    expect(first_column(panel(page, "Results"))).to_have_text(expected["Hybrid"][:10])
+    page.go_back()
+    page.get_by_role("searchbox").fill("not yet submitted")
+    page.get_by_role("link", name="Run a query").click()
+    expect(panel(page, "Request")).to_contain_text("not yet submitted")
+
 
 def test_a_sparse_field_is_searched_unless_a_text_index_can_highlight(page, call):
     call("PUT", "/collections/notes", {"sparse_vectors": {"words": {"modifier": "idf"}}})

@@ -62,6 +62,10 @@ export const collectionPath = (name: string) => `/collections/${encodeURICompone
 export const searchPath = (name: string, question: string) =>
   `${collectionPath(name)}/points/${encodeURIComponent(question)}`;
 
+/** The console's path to the query editor, which starts with a search for `question`, if any. */
+export const queryPath = (name: string, question = "") =>
+  `/query/${encodeURIComponent(name)}${question && `/${encodeURIComponent(question)}`}`;
+
 /** Saves the response to a GET request as a file. */
 export async function download(path: string, filename: string) {
   // A link streams the file to disk, but cannot send the API key header. If there is a key, the

@@ -1,7 +1,8 @@
 import { Button, Group, Stack, Tabs, TextInput, Title } from "@mantine/core";
+import { useEffect, useState } from "react";
 import { Link, useLocation } from "wouter";
 
-import { collectionPath, searchPath } from "../api/client";
+import { collectionPath, queryPath, searchPath } from "../api/client";
 import { useCollection } from "../api/queries";
 import type { CollectionProps } from "../api/types";
 import { QueryResult } from "../components/states";
@@ -21,7 +22,8 @@ const TABS = [
   { id: "backups", label: "Backups", Content: Backups },
 ];
 
-function SearchBox({ name, collection, question }: CollectionProps & { question: string }) {
+function SearchBox(props: CollectionProps & { text: string; onChange: (text: string) => void }) {
+  const { name, collection, text, onChange } = props;
   const [, navigate] = useLocation();
   const canSearch = textSearches(collection).length > 0;
   return (
@@ -30,16 +32,14 @@ function SearchBox({ name, collection, question }: CollectionProps & { question:
       style={{ flex: "1 1 240px" }}
       onSubmit={(event) => {
         event.preventDefault();
-        const text = String(new FormData(event.currentTarget).get("question")).trim();
-        navigate(searchPath(name, text));
+        navigate(searchPath(name, text.trim()));
       }}
     >
       <TextInput
-        key={question}
         type="search"
-        name="question"
         aria-label="Search"
-        defaultValue={question}
+        value={text}
+        onChange={(event) => onChange(event.target.value)}
         disabled={!canSearch}
         placeholder={
           canSearch
@@ -55,6 +55,8 @@ export function CollectionPage(props: { name: string; tab?: string; question: st
   const { name, tab, question } = props;
   const [, navigate] = useLocation();
   const query = useCollection(name);
+  const [text, setText] = useState(question);
+  useEffect(() => setText(question), [question]);
   const tabs = TABS.filter(
     ({ id }) => id !== "tenants" || query.data?.config.params.sharding_method,
   );
@@ -64,8 +66,10 @@ export function CollectionPage(props: { name: string; tab?: string; question: st
       <Group>
         <Title size="h2">{name}</Title>
         {query.isSuccess && <StatusBadge collection={query.data} />}
-        {query.data && <SearchBox name={name} collection={query.data} question={question} />}
-        <Button component={Link} href={`/query/${encodeURIComponent(name)}`} ml="auto">
+        {query.data && (
+          <SearchBox name={name} collection={query.data} text={text} onChange={setText} />
+        )}
+        <Button component={Link} href={queryPath(name, text.trim())} ml="auto">
           Run a query
         </Button>
       </Group>

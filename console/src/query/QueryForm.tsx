@@ -20,10 +20,13 @@ const JsonEditor = lazy(() => import("../components/JsonEditor"));
 
 const ROWS_MAX = 200;
 
-export function QueryForm(props: CollectionProps & { examples: Record<string, string> }) {
-  const { name, collection, examples } = props;
+export function QueryForm(
+  props: CollectionProps & { question: string; examples: Record<string, string> },
+) {
+  const { name, collection, question, examples } = props;
   const [body, setBody] = useSessionStorage({
-    key: `vectron-query-${name}`,
+    // Each question has its own draft, so that an earlier one does not hide it.
+    key: `vectron-query-${name}/${question}`,
     defaultValue: Object.values(examples)[0],
     getInitialValueInEffect: false,
   });

@@ -2,6 +2,7 @@ import { toJson } from "../api/json";
 import { queryPoints } from "../api/queries";
 import type { Collection, Point } from "../api/types";
 import { pointsWithVector, using, vectorFields } from "../api/vectors";
+import { textSearches } from "../collections/textSearch";
 
 /** Indents JSON, but keeps each list of numbers on one line. */
 const format = (body: object) =>
@@ -21,8 +22,11 @@ function filterFor(point: Point, collection: Collection) {
   return entry && { must: [{ key: entry[0], match: { value: entry[1] } }] };
 }
 
-/** Returns example queries, keyed by title. They use the collection's data and need no editing. */
-export async function loadExamples(name: string, collection: Collection) {
+/**
+ * Returns example queries, keyed by title. They use the collection's data and need no editing. The
+ * first ones search for `question`, unless it is empty.
+ */
+export async function loadExamples(name: string, collection: Collection, question: string) {
   const field = vectorFields(collection).at(0);
   const first = { limit: 3, with_payload: true };
   const points: Point[] = field
@@ -31,6 +35,9 @@ export async function loadExamples(name: string, collection: Collection) {
   const [point] = points;
   const filter = point && filterFor(point, collection);
   const examples: Record<string, object> = {};
+  for (const { label, query } of question ? textSearches(collection) : []) {
+    examples[`Your question: ${label}`] = query(question);
+  }
   if (field && point) {
     const { shard_key } = point;
     const vector = { ...using(field.name), shard_key };
