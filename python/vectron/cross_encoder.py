@@ -44,13 +44,13 @@ class CrossEncoder:
         directory = _download(name, cache_dir)
         self._config = json.loads((directory / "config.json").read_bytes())
         self._weights = load_file(directory / "model.safetensors")
-        self._tokenizer = Tokenizer.from_file(str(directory / "tokenizer.json"))
-        self._tokenizer.no_padding()
-        self._tokenizer.enable_truncation(self._config["max_position_embeddings"])
+        self.tokenizer = Tokenizer.from_file(str(directory / "tokenizer.json"))
+        self.tokenizer.no_padding()
+        self.tokenizer.enable_truncation(self._config["max_position_embeddings"])
 
     def rerank(self, query, documents):
         """Returns a logit for each document. A pair that is too long is truncated."""
-        return [self._score(self._tokenizer.encode(query, document)) for document in documents]
+        return [self._score(self.tokenizer.encode(query, document)) for document in documents]
 
     def _score(self, tokens):
         def embedding(kind, ids):

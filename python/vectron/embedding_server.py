@@ -113,6 +113,21 @@ def _require_listed(name, model_class, default):
         )
 
 
+def _report_truncation(name, model, inputs):
+    """Logs how many of `inputs`, which are texts or pairs of texts, the model has read only in part.
+
+    The protocols have no way to tell the caller.
+    """
+    if tokenizer := getattr(getattr(model, "model", model), "tokenizer", None):
+        if cut := [each for each in tokenizer.encode_batch(inputs) if each.overflowing]:
+            print(
+                f"warning: {name} read only the first {len(cut[0])} tokens of {len(cut)} of "
+                f"{len(inputs)} texts. Split long texts into chunks.",
+                file=sys.stderr,
+                flush=True,
+            )
+
+
 class Models:
     """The loaded models. Thread-safe. Loading one model does not delay the others."""
 
@@ -128,11 +143,15 @@ class Models:
             input_type, model.embed
         )
         texts = [prefix(name, input_type) + text for text in texts]
-        return [vector.astype("<f4") for vector in embed(texts, batch_size=_BATCH_SIZE)]
+        vectors = [vector.astype("<f4") for vector in embed(texts, batch_size=_BATCH_SIZE)]
+        _report_truncation(name, model, texts)
+        return vectors
 
     def rerank(self, name, query, texts):
         """Returns a score from 0 to 1 for each text, which is truncated if it is too long."""
-        logits = self._load(_find_reranker, name).rerank(query, texts)
+        model = self._load(_find_reranker, name)
+        logits = list(model.rerank(query, texts))
+        _report_truncation(name, model, [(query, text) for text in texts])
         return [(1 + math.tanh(logit / 2)) / 2 for logit in logits]  # the logistic function
 
     def _load(self, find, name):

@@ -38,7 +38,7 @@ _PAGE = b"<</Type/Page/Parent 2 0 R/MediaBox[0 0 600 800]/Resources<<%s>>/Conten
 
 
 def pdf(pages, bookmark="", is_encrypted=False):
-    """`pages` are lists of lines. The bookmark leads to the last page."""
+    """`pages` are lists of lines, or None for a picture. The bookmark leads to the last page."""
     kids = [b"%d 0 R" % (5 + 2 * n) for n in range(len(pages))]
     objects = [
         b"<</Type/Catalog/Pages 2 0 R/Outlines 3 0 R>>",
@@ -46,10 +46,13 @@ def pdf(pages, bookmark="", is_encrypted=False):
         b"<</First 4 0 R/Last 4 0 R>>",
         b"<</Title(%s)/Parent 3 0 R/Dest[%s/Fit]>>" % (bookmark.encode(), kids[-1]),
     ]
+    picture = b"0 0 9 9 re f"
     for lines in pages:
-        shown = b"".join(b"(%s)'" % line.encode() for line in lines)
+        shown = b"".join(b"(%s)'" % line.encode() for line in lines or ())
         objects.append(_PAGE % (_FONT, len(objects) + 2))
-        objects.append(_stream(b"BT/F 12 Tf 20 TL 50 750 Td %s ET" % shown))
+        objects.append(
+            _stream(picture if lines is None else b"BT/F 12 Tf 20 TL 50 750 Td %s ET" % shown)
+        )
     key = b"(%s)" % (b"x" * 32)
     encryption = b"/Encrypt<</Filter/Standard/V 1/R 2/P -4/O%s/U%s>>/ID[(a)(a)]" % (key, key)
     return _pdf(objects, encryption * is_encrypted)

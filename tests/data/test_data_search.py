@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import json
+import re
 import sys
 
 import mcp
@@ -149,6 +150,32 @@ def test_the_command_prints_sources_and_passages(client, shared_server, capsys):
     assert output.startswith("sea.md:1 (Tides)\n") and "moon" in output and "\x1b" not in output
     assert cli.main([*command, "--json"]) == 0
     assert json.loads(capsys.readouterr().out)["payload"]["path"] == "sea.md"
+
+
+def test_a_hit_is_shown_whole_or_with_a_mark_at_each_cut(client, shared_server, capsys):
+    client.create_collection("long", {})
+    for field in ("title", "body"):
+        client.create_payload_index(
+            "long", field, models.TextIndexParams(type="text", scoring=True)
+        )
+    bodies = [f"Comets. {FILLER}End.", f"{FILLER * 9}Geysers. {FILLER * 9}", FILLER * 9]
+    payloads = [{"body": body} for body in bodies]
+    payloads[2]["title"] = "Rivers"
+    client.upsert("long", models.Batch(ids=[0, 1, 2], vectors={}, payloads=payloads))
+
+    def printed(word):
+        assert cli.main(["search", "--url", shared_server.http_url, "long", word]) == 0
+        return capsys.readouterr().out.partition("\n")[2].strip()
+
+    assert printed("comet") == bodies[0]
+    assert re.fullmatch("….{300,700}Geysers.{300,700}…", printed("geyser"))
+    assert printed("river") == f"{bodies[2][:1000]}…\n    title: Rivers"
+    excerpt, [(begin, end)] = vectron.search(client, "long", "geyser")[0].excerpt()
+    assert excerpt[begin:end] == "Geysers"
+    [found] = call_tools(shared_server, ["long"], ("search", {"query": "geyser"}))
+    client.delete_collection("long")
+    [hit] = found.structured_content["result"]
+    assert re.fullmatch("….{1800,2200}Geysers.{1800,2200}…", hit["text"])
 
 
 def call_tools(server, arguments, *calls):

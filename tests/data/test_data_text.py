@@ -245,6 +245,19 @@ def test_every_format_is_stored_with_its_position(tool, client, tmp_path):
     assert "no file could be indexed" in tool.fails("import", "named", "in/broken.pdf")
 
 
+def test_whatever_is_left_out_is_marked(tool, client, tmp_path):
+    nested = "".join(f"{'    ' * n}if {'x' * (200 if n == 0 else 1)}:\n" for n in range(5))
+    files = {f"{n}.png": "" for n in range(12)}
+    files["a.py"] = nested + f"{'    ' * 5}call()\n" * 100
+    files["a.pdf"] = pdf([["Valves"], None, []])
+    result = tool.run("import", "marked", write_files(tmp_path / "in", files))
+    [summary] = result.summaries
+    assert [paths[10:] for paths in summary["not_indexed"].values()] == [["… and 2 more"]]
+    assert summary["textless_pages"] == {"a.pdf": [2]} and "may need OCR" in result.stderr
+    sections = {point.payload.get("section") for point in client.scroll("marked")[0]}
+    assert f"if {'x' * 97}… > if x > if x > …" in sections
+
+
 def test_text_is_embedded_once_wherever_it_is(client, provider, tmp_path):
     first = numbered_notes(tmp_path / "first/old", 70).parent
     write_files(first, {"a.md": "Tides", "b.md": "Tides"})

@@ -61,7 +61,7 @@ def test_without_the_extra_the_error_says_what_to_install(tmp_path, monkeypatch)
         assert b"`embed` extra" in error.value.content
 
 
-def test_serve_embeddings_speaks_the_protocol_and_runs_the_model_correctly():
+def test_serve_embeddings_speaks_the_protocol_and_runs_the_model_correctly(capfd):
     command = [sys.executable, "-m", "vectron", "serve-embeddings", "--listen", "127.0.0.1:0"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
         try:
@@ -91,6 +91,8 @@ def test_serve_embeddings_speaks_the_protocol_and_runs_the_model_correctly():
             assert numpy.log(scores / (1 - scores)) == pytest.approx([8.607, -4.320], abs=0.02)
             assert post(**pair, documents=[]).status_code == 400
             assert post(query="a", documents=["b"]).status_code == 404  # an embedding model
+            warnings = capfd.readouterr().err
+            assert "tokens of 1 of 4 texts" in warnings and "512 tokens of 1 of 3 texts" in warnings
         finally:
             process.kill()
 

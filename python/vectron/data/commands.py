@@ -15,7 +15,7 @@ from vectron.data import export, files, folder, qdrant, search_output
 from vectron.data.client import GrpcClient
 from vectron.data.collection import METRICS, Collection, without_nulls
 from vectron.data.documents import Cause, listing
-from vectron.data.errors import RequestFailed, TransferError, print_status
+from vectron.data.errors import ELLIPSIS, RequestFailed, TransferError, print_status
 from vectron.data.loader import Loader, LoadOptions
 from vectron.data.mapping import MappingOptions
 from vectron.data.rest import Endpoint, RestClient, Retrier
@@ -227,9 +227,14 @@ def _import_rows(args, target):
         )
 
 
+def _first_paths(paths):
+    more_count = len(paths) - _LISTED_PATHS_MAX
+    return paths[:_LISTED_PATHS_MAX] + [f"{ELLIPSIS} and {more_count} more"] * (more_count > 0)
+
+
 def _print_folder_summary(summary, is_complete):
     if not is_complete:
-        paths = {why: each[:_LISTED_PATHS_MAX] for why, each in summary.not_indexed.items()}
+        paths = {why: _first_paths(each) for why, each in summary.not_indexed.items()}
         summary = dataclasses.replace(summary, not_indexed=paths)
     print(json.dumps(dataclasses.asdict(summary)), flush=True)
 

@@ -6,6 +6,11 @@ from tqdm import tqdm
 
 # The server validates a request before writing it, so these reasons mean that nothing was written.
 INVALID_REQUEST = ("INVALID_ARGUMENT", "LIMIT_EXCEEDED", "REQUEST_TOO_LARGE")
+ELLIPSIS = "…"  # marks every place where text is left out
+
+
+def shorten(text, length_max):
+    return text if len(text) <= length_max else text[:length_max] + ELLIPSIS
 
 
 class TransferError(Exception):

@@ -44,6 +44,8 @@ class FolderSummary:
     # The paths that are skipped, unsupported or ignored, by reason. A directory ends in a slash.
     not_indexed: dict[str, list[str]] = dataclasses.field(default_factory=dict)
     redacted: list[str] = dataclasses.field(default_factory=list)  # files that had credentials
+    # By path, the pages of indexed files that are not blank but have no text, such as scanned ones.
+    textless_pages: dict[str, list[int]] = dataclasses.field(default_factory=dict)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -150,6 +152,7 @@ class _Plan:
         self.digests = set()
         self.first_digests = {}  # by path, for each file that was read
         self.redacted = []
+        self.textless_pages = {}  # by path
         self._spool = spool
 
     def add_file(self, path, payloads, chunks):
@@ -249,6 +252,8 @@ class FolderIndexer:
                     plan.skipped[file.path] = content.skip
                 if content.had_credentials:
                     plan.redacted.append(file.path)
+                if content.textless_pages:
+                    plan.textless_pages[file.path] = content.textless_pages
 
     def _payloads(self, path, chunks):
         payloads = (
@@ -315,9 +320,13 @@ class FolderIndexer:
         for (cause, reason), paths in paths_by_skip.items():
             label = "warning: skipped" if cause is Cause.FAILED else "not indexed:"
             print_status(f"{label} {_some(paths)} ({reason})")
-        if redacted := [path for path in plan.redacted if path not in self._reported]:
-            self._reported.update(redacted)
-            print_status(f"warning: credentials were left out of the text of {_some(redacted)}")
+        for warning, paths in (
+            ("credentials were left out of the text of", plan.redacted),
+            ("pages without text, which may need OCR, were left out of", plan.textless_pages),
+        ):
+            if new := [path for path in paths if (path, warning) not in self._reported]:
+                self._reported.update((path, warning) for path in new)
+                print_status(f"warning: {warning} {_some(new)}")
 
     def _summary(self, plan, embedded_count, rejected_count):
         causes = collections.Counter(skip.cause for skip in plan.skipped.values())
@@ -336,6 +345,7 @@ class FolderIndexer:
             removed=len(plan.removals()),
             not_indexed=not_indexed,
             redacted=plan.redacted,
+            textless_pages=plan.textless_pages,
         )
 
     def _require_input(self, plan):

@@ -18,7 +18,7 @@ _TEXT_LENGTH_MAX = 4000  # A caller's context is limited, and a payload is not.
 class Passage(BaseModel):
     source: str = Field(description="The file and the line or page, to cite or to read further")
     section: str | None = Field(description="The headings around the text")
-    text: str
+    text: str = Field(description="A long text is cut around the best match, with … at each cut")
     score: float
 
 
@@ -69,7 +69,7 @@ def serve(rest, collections, options):
             Passage(
                 source=hit.source,
                 section=hit.section,
-                text=hit.text if len(hit.text) <= _TEXT_LENGTH_MAX else hit.passage,
+                text=hit.excerpt(_TEXT_LENGTH_MAX)[0],
                 score=hit.score,
             )
             for hit in hits

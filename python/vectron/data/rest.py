@@ -12,7 +12,7 @@ import urllib.parse
 import msgspec
 import urllib3
 
-from vectron.data.errors import RequestFailed, print_status
+from vectron.data.errors import RequestFailed, print_status, shorten
 
 TIMEOUT_S = 60
 # The timeout of requests that wait for an embedding model, which may have to be downloaded first.
@@ -122,7 +122,7 @@ class Rest(abc.ABC):
             status = msgspec.json.decode(body)["status"]
             message, reason = status["error"], status.get("reason")
         except (msgspec.MsgspecError, KeyError, TypeError):
-            message, reason = body[:200].decode(errors="replace"), None
+            message, reason = shorten(body.decode(errors="replace"), 200), None
         retry_after = headers.get("Retry-After", "")
         raise RequestFailed(
             f"{method} {self.url}{path}: status {code}: {message}",

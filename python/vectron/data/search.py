@@ -8,7 +8,7 @@ import dataclasses
 import re
 
 from vectron.data import text
-from vectron.data.errors import TransferError
+from vectron.data.errors import ELLIPSIS, TransferError, shorten
 from vectron.data.rest import (
     EMBEDDING_TIMEOUT_S,
     QdrantClientRest,
@@ -37,10 +37,12 @@ class Hit:
         source: Where the text is from: "guide.md:12", "book.pdf, page 3", or else "point 7".
         section: The headings around it, or None.
         passage: The part of `text` that best matches the question's words. If there is none, or the
-            collection has no text index, it is the first 1,000 characters.
+            collection has no text index, it is the first 1,000 characters. To show it with marks
+            where the text is cut, use `excerpt`.
         matches: The (begin, end) of those words in `passage`, as in a slice.
         text: The payload's `text`, or else its longest string. Fields with a text index go first.
         payload: The whole payload.
+        other_texts: By field, the other texts that were searched by keyword, such as a title.
     """
 
     id: int | str
@@ -51,6 +53,23 @@ class Hit:
     matches: list[tuple[int, int]]
     text: str
     payload: dict
+    other_texts: dict[str, str] = dataclasses.field(default_factory=dict)
+
+    def excerpt(self, length_max: int = _PASSAGE_LENGTH_MAX) -> tuple[str, list[tuple[int, int]]]:
+        """Returns the text to show for this hit, and the (begin, end) of the matches in it.
+
+        That is all of `text`, or else the `length_max` characters around the passage, with "…" at
+        each cut. A line follows for each of `other_texts`, which have the same limit.
+        """
+        found = max(self.text.find(self.passage), 0)
+        length = max(length_max, len(self.passage))
+        centered = found - (length - len(self.passage)) // 2
+        begin = max(0, min(centered, len(self.text) - length))
+        mark = ELLIPSIS if begin else ""
+        lines = [mark + shorten(self.text[begin:], length)]
+        lines += (f"{name}: {shorten(each, length_max)}" for name, each in self.other_texts.items())
+        shift = found - begin + len(mark)
+        return "\n".join(lines), [(first + shift, last + shift) for first, last in self.matches]
 
 
 def search(
@@ -134,7 +153,10 @@ def _indexed_texts(payload, fields):
 def _hit(point, text_fields):
     payload = point.get("payload") or {}
     strings = {key: value for key, value in payload.items() if isinstance(value, str)}
-    texts = _indexed_texts(payload, text_fields) or strings
+    indexed = _indexed_texts(payload, text_fields)
+    # The source and the section are shown as such, and are the text only if there is no other.
+    labels = {key: indexed.pop(key) for key in ("path", "section") if key in indexed}
+    texts = indexed or labels or strings
     field = "text" if "text" in texts else max(texts, key=lambda k: len(texts[k]), default="")
     content = texts.get(field, "")
     highlight = next((each for each in point.get("highlights", ()) if each["field"] == field), {})
@@ -147,6 +169,7 @@ def _hit(point, text_fields):
         matches=list(map(tuple, highlight.get("matches", ()))),
         text=content,
         payload=payload,
+        other_texts={name: each for name, each in indexed.items() if name != field},
     )
 
 

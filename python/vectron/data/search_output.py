@@ -15,9 +15,9 @@ def _plain(text):
     return _CONTROL.sub(" ", text)
 
 
-def _with_bold_matches(hit):
-    passage, parts, position = _plain(hit.passage), [], 0
-    for begin, end in hit.matches:
+def _with_bold_matches(passage, matches):
+    parts, position = [], 0
+    for begin, end in matches:
         begin = max(begin, position)
         parts += passage[position:begin], f"\x1b[1m{passage[begin:end]}\x1b[0m"
         position = max(end, position)
@@ -27,7 +27,8 @@ def _with_bold_matches(hit):
 def print_hits(hits):
     is_styled = sys.stdout.isatty() and not os.environ.get("NO_COLOR")
     for hit in hits:
-        passage = _with_bold_matches(hit) if is_styled else _plain(hit.passage)
+        excerpt, matches = hit.excerpt()
+        passage = _with_bold_matches(_plain(excerpt), matches if is_styled else [])
         print(_plain(f"{hit.source} ({hit.section})" if hit.section else hit.source))
         print(textwrap.indent(passage.strip(), "    "), end="\n\n")
 

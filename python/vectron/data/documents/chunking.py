@@ -8,6 +8,7 @@ from typing import NamedTuple
 from semantic_text_splitter import MarkdownSplitter, TextSplitter
 
 from vectron.data.documents.formats import Format
+from vectron.data.errors import ELLIPSIS, shorten
 
 # English text of this length fits the 256 tokens of small models. It is counted in bytes of UTF-8,
 # because a character of Chinese, for example, takes a token of its own.
@@ -138,9 +139,9 @@ class _Outline:
                 is_annotated = not follows_gap and previous.startswith(_ANNOTATION_STARTS)
                 self._starts.append(n)
                 self._ranks[n] = indentation, is_annotated, not follows_gap
-                self._scopes[n] = [text for _, text in enclosing[:_SCOPE_COUNT_MAX]]
+                self._scopes[n] = [text for _, text in enclosing[: _SCOPE_COUNT_MAX + 1]]
                 if not code.startswith(_ANNOTATION_STARTS):
-                    enclosing.append((indentation, code.rstrip(" {:(")[:_SCOPE_LENGTH_MAX]))
+                    enclosing.append((indentation, code.rstrip(" {:(")))
                 follows_gap = False
             previous, previous_indentation = code, indentation
 
@@ -180,7 +181,12 @@ def _split_code(document, splitter):
     for start, end in _blocks(outline, splitter, 0, len(document.lines)):
         for first, text in splitter.split(start, end):
             scopes = outline.scopes(first)
-            yield Chunk(text, scopes, scopes, *document.origins[first])
+            kept = scopes[:_SCOPE_COUNT_MAX]
+            section = [shorten(scope, _SCOPE_LENGTH_MAX) for scope in kept]
+            section += [ELLIPSIS] * (kept != scopes)
+            # Only the model reads the context. Marks there would change the digests of stored chunks.
+            context = [scope[:_SCOPE_LENGTH_MAX] for scope in kept]
+            yield Chunk(text, section, context, *document.origins[first])
 
 
 def split(document, file_format, size):

@@ -50,6 +50,8 @@ class Document:
     headings: list[Heading] = dataclasses.field(default_factory=list)
     # For each line, the line and the page of the file that it came from: from 1, or None.
     origins: list[tuple] = dataclasses.field(default_factory=list)
+    # The pages that are not blank but have no text, such as scanned ones.
+    textless_pages: list[int] = dataclasses.field(default_factory=list)
 
     @classmethod
     def from_text(cls, text):
@@ -252,6 +254,8 @@ def parse_pdf(file):
         for index in range(len(pdf)):
             page = pdf[index]
             text = page.get_textpage().get_text_range()
+            if not text.strip() and pdfium.raw.FPDFPage_CountObjects(page) > 0:
+                document.textless_pages.append(index + 1)
             page.close()
             # PDFium puts U+FFFE where it has joined a hyphenated word.
             lines = text.replace("\ufffe", "").splitlines()

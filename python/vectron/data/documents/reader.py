@@ -14,7 +14,7 @@ import msgspec
 
 from vectron.data.documents import Cause, Skip, Unreadable, chunking, cleaning, decoding, formats
 from vectron.data.documents.formats import Format
-from vectron.data.errors import TransferError
+from vectron.data.errors import TransferError, shorten
 
 # The limits for one file. Its time is CPU time, so the result does not depend on the machine's load.
 _CPU_S_MIN = 10
@@ -45,6 +45,7 @@ class Content(msgspec.Struct):
     chunks: list[chunking.Chunk] = []
     had_credentials: bool = False
     skip: Skip | None = None
+    textless_pages: list[int] = []  # as in Document
 
 
 def _too_large(limit_bytes):
@@ -105,7 +106,7 @@ def _read(request):
         chunks.setdefault(chunk.indexed_text, chunk)
         if len(chunks) > _CHUNK_COUNT_MAX and not request.is_named:
             raise Unreadable(f"more than {_CHUNK_COUNT_MAX} chunks")
-    return Content(list(chunks.values()), had_credentials)
+    return Content(list(chunks.values()), had_credentials, None, document.textless_pages)
 
 
 def _failure(reason):
@@ -122,7 +123,7 @@ def _respond(request):
     except OSError as error:
         return _failure(error.strerror or "cannot be parsed")
     except Exception as error:  # A parser can raise anything for a malformed file.
-        return _failure(f"cannot be parsed: {error!a:.200}")
+        return _failure(f"cannot be parsed: {shorten(ascii(error), 200)}")
 
 
 def serve(descriptor):
