@@ -10,7 +10,7 @@ import mcp
 import pytest
 from data_support import rest
 from document_files import pdf, write_files
-from fake_provider import FakeProvider
+from fake_provider import FakeProvider, embedding
 from qdrant_client import QdrantClient, models
 
 import vectron
@@ -80,6 +80,38 @@ def test_filters_and_rerankers_apply(client, name):
     [hit] = vectron.search(client, name, question, limit=1, rerank="fake")
     assert (hit.source, hit.score) == ("sea.md:1", 2)
     assert len(sources(client, name, question, rerank="fake", rerank_count=2)) == 2
+
+
+@pytest.mark.parametrize("name", ["notes", "old"])
+def test_a_file_is_found_by_its_name(client, name):
+    [hit] = vectron.search(client, name, "land", mode="keyword")
+    assert (hit.source, hit.excerpt()) == ("land.txt:1", ("Volcanoes erupt.", []))
+
+
+def test_frameworks_read_an_indexed_folder(client):
+    from langchain_core.embeddings import Embeddings
+    from langchain_qdrant import QdrantVectorStore
+    from llama_index.core.vector_stores import VectorStoreQuery
+    from llama_index.vector_stores import qdrant
+
+    class Model(Embeddings):
+        def embed_query(self, text):
+            return embedding(text, "fake")
+
+        def embed_documents(self, texts):
+            return list(map(self.embed_query, texts))
+
+    text = "Glaciers melt."
+    store = QdrantVectorStore(
+        client, "notes", Model(), vector_name="dense", content_payload_key="text"
+    )
+    [document] = store.similarity_search(text, k=1)
+    assert document.page_content == text
+    assert document.metadata.items() >= {"source": "book.pdf", "page": 1}.items()
+
+    store = qdrant.QdrantVectorStore("notes", client, dense_vector_name="dense")
+    [node] = store.query(VectorStoreQuery(embedding(text, "fake"), similarity_top_k=1)).nodes
+    assert (node.text, node.metadata["path"], node.metadata["page"]) == (text, "book.pdf", 1)
 
 
 def test_the_passage_is_where_the_words_match_despite_typos(client):

@@ -135,7 +135,7 @@ def test_only_an_empty_collection_gets_the_text_indexes(client, notes):
         client.create_collection(name, {})  # as a run that is interrupted can leave it
     client.upsert("used", [models.PointStruct(id=1, vector={})])
     index_folder(client, "empty", notes)
-    assert client.get_collection("empty").payload_schema.keys() == {"section", "text"}
+    assert client.get_collection("empty").payload_schema.keys() == {"path", "section", "text"}
     with pytest.raises(TransferError, match="no text index"):
         index_folder(client, "used", notes)
 
@@ -378,6 +378,26 @@ def test_chunks_from_release_1_0_are_taken_over(client, notes, provider):
     assert provider.inputs == [text for _, text in ORIGINAL[1:]]
     assert chunks(client, "old") == [*ORIGINAL, ("x.md", "X")]
     assert all("line" in point.payload for point in client.scroll("old")[0])
+
+
+def test_a_collection_from_release_2_0_gains_file_names_and_metadata(
+    client, shared_server, notes, provider, capsys
+):
+    index_folder(client, "v2", notes, model="other")
+    [point] = [hit.id for hit in search(client, "v2", "volcano", mode="keyword")]
+    client.delete_payload_index("v2", "path")
+    client.delete_payload("v2", ["metadata"], models.Filter())
+    client.set_payload("v2", {"metadata": {"owner": "Ada"}}, [point])
+    provider.inputs.clear()
+    for index_count_max, expected in ((2, []), (3, [point])):
+        limits = {"enabled": True, "max_payload_index_count": index_count_max}
+        rest(shared_server, "PATCH", "/collections/v2", {"strict_mode_config": limits})
+        assert index_folder(client, "v2", notes).written == 0 and provider.inputs == []
+        assert [hit.id for hit in search(client, "v2", "fire", mode="keyword")] == expected
+        assert ("cannot be searched" in capsys.readouterr().err) == (not expected)
+    metadata = client.retrieve("v2", [point])[0].payload["metadata"]
+    assert metadata == {"owner": "Ada", "source": "land/fire.txt", "line": 1}
+    assert [(hit.value, hit.count) for hit in client.facet("v2", "path").hits][0] == ("sea.md", 2)
 
 
 def test_watch_follows_changes_and_outlasts_a_missing_folder(tool, client, notes):

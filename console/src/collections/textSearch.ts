@@ -4,7 +4,8 @@ import { denseFields, using } from "../api/vectors";
 // The same defaults as in python/vectron/data/search.py.
 const BM25 = { model: "qdrant/bm25", options: { tokenizer: "multilingual" } };
 const HYBRID_CANDIDATES = 100;
-const SECTION_WEIGHT = 0.25;
+const LOCATION_FIELDS = ["path", "section"];
+const LOCATION_WEIGHT = 0.25;
 const HIGHLIGHT = { length: 300 };
 
 export interface TextSearch {
@@ -33,7 +34,7 @@ export function textSearches(collection: Collection): TextSearch[] {
     .map(([name]) => name);
   const fields = Object.entries(collection.payload_schema)
     .filter(([, { params }]) => params?.scoring)
-    .map(([name]) => [name, name === "section" ? SECTION_WEIGHT : 1]);
+    .map(([name]) => [name, LOCATION_FIELDS.includes(name) ? LOCATION_WEIGHT : 1]);
   const fullText: TextSearch = {
     label: "Keyword",
     query: (query, filter) => ({

@@ -16,7 +16,7 @@ from vectron.data.errors import INVALID_REQUEST, RequestFailed, TransferError, p
 from vectron.data.rest import EMBEDDING_TIMEOUT_S, allowed_page_size, collection_path
 
 # The payload fields that say where a chunk is in its file. They can change without its id.
-POSITION_FIELDS = ("chunk", "line", "page", "section")
+POSITION_FIELDS = ("chunk", "line", "page", "section", "metadata")
 _IDENTITY_FIELDS = ("source", "path", "digest")
 _PAGE_SIZE = 1000
 _OPERATION_COUNT_MAX = 64
@@ -31,6 +31,18 @@ class NewChunk(NamedTuple):
 def chunk_id(payload):
     identity = [payload.get(key) for key in _IDENTITY_FIELDS]
     return str(uuid.uuid5(_ID_NAMESPACE, json.dumps(identity)))
+
+
+def with_metadata(payload, stored=None):
+    """Adds the object `metadata`, which is the only place where LangChain looks for a text's origin.
+
+    Members that others have added to it in the payload `stored` are kept.
+    """
+    known = (stored or {}).get("metadata")
+    own = {"source": payload["path"]} | {key: payload[key] for key in ("line", "page", "section")}
+    members = (known if isinstance(known, dict) else {}) | own
+    kept = {key: value for key, value in members.items() if value is not None or key not in own}
+    return payload | {"metadata": kept}
 
 
 def batched(items, size):
@@ -76,7 +88,13 @@ class ChunkStore:
             sharding = {"sharding_method": "custom"} if self._scope else {}
             self._rest.create_collection(self.name, {"vectors": dense} | sharding)
             self.open(self.model)
-        self._rest.create_indexes(self.name, dict.fromkeys(self._unindexed, text.INDEX))
+        try:
+            self._rest.create_indexes(self.name, dict.fromkeys(self._unindexed, text.INDEX))
+        except RequestFailed as error:
+            # A collection from release 2.0 lacks only this index, and works without it.
+            if self._unindexed != ["path"] or error.transient:
+                raise
+            print_status(f"warning: the names of files cannot be searched: {error}")
 
     def digest(self, indexed_text):
         return hashlib.sha256(json.dumps([self.model, indexed_text]).encode()).hexdigest()[:32]
@@ -157,9 +175,9 @@ class ChunkStore:
         return self._rest.call(method, path, body | self._scope, **options)
 
     def _missing_indexes(self, info):
-        if "text" in text.scored_fields(info):
-            return []  # It is created last.
         indexes = info.get("payload_schema") or {}
+        if "text" in text.scored_fields(info):  # It is created last.
+            return [] if "path" in indexes else ["path"]
         # A collection that was made for something else must not be changed.
         if info["points_count"] or "text" in indexes:
             raise TransferError(
@@ -199,8 +217,12 @@ class ChunkStore:
         return points, page.get("next_page_offset")
 
     def _point(self, chunk, vectors):
-        models = text.models(self.model, self._has_bm25).items()
-        vector = {field: text.document(chunk.indexed_text, model) for field, model in models}
+        # The model does not get the path, so that a renamed file keeps its embeddings.
+        keywords = f"{chunk.payload['path']}\n{chunk.indexed_text}"
+        vector = {
+            field: text.document(keywords if field == text.BM25 else chunk.indexed_text, model)
+            for field, model in text.models(self.model, self._has_bm25).items()
+        }
         if stored := vectors.get(chunk.payload["digest"]):
             vector[text.DENSE] = stored
         payload = {key: value for key, value in chunk.payload.items() if value is not None}

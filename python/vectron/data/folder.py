@@ -16,7 +16,14 @@ import time
 
 import msgspec
 
-from vectron.data.chunk_store import POSITION_FIELDS, ChunkStore, NewChunk, batched, chunk_id
+from vectron.data.chunk_store import (
+    POSITION_FIELDS,
+    ChunkStore,
+    NewChunk,
+    batched,
+    chunk_id,
+    with_metadata,
+)
 from vectron.data.documents import Cause, Skip
 from vectron.data.documents.listing import list_folder, to_unicode
 from vectron.data.documents.reader import Reader
@@ -83,10 +90,10 @@ def index_folder(
 
     Reads Markdown, text, HTML and code, and with the `documents` extra PDF and Word files. They are
     split into chunks at headings or definitions. Each chunk becomes a point with the vector `dense`,
-    and the payload fields `text` and `section`, which have text indexes, `path` (relative to the
-    folder), `line` or `page`, `chunk` (its number in the file), `source` and `digest`. A later call
-    embeds only new text, and removes the chunks that the folder no longer has. It never changes
-    points that came from elsewhere. docs/guides/folders.md has the details.
+    and the payload fields `text`, `section` and `path` (relative to the folder), which have text
+    indexes, `line` or `page`, `chunk` (its number in the file), `source`, `digest`, and `metadata`
+    for LangChain. A later call embeds only new text, and removes the chunks that the folder no longer
+    has. It never changes points that came from elsewhere. docs/guides/folders.md has the details.
 
     Args:
         client: A `QdrantClient` that is connected to Vectron, such as `vectron.open` returns.
@@ -160,7 +167,9 @@ class _Plan:
         self.first_digests[path] = next((each["digest"] for each in payloads.values()), None)
         for number, (key, payload) in enumerate(payloads.items()):
             self.digests.add(payload["digest"])
-            if stored := self.stale.pop(key, None):
+            stored = self.stale.pop(key, None)
+            payload = with_metadata(payload, stored)
+            if stored:
                 self.unchanged_count += 1
                 if any(stored.get(field) != payload[field] for field in POSITION_FIELDS):
                     self.moved[key] = {field: payload[field] for field in POSITION_FIELDS}

@@ -20,8 +20,9 @@ from vectron.data.rest import (
 MODES = ("hybrid", "dense", "keyword")
 _FUSED_COUNT = 100
 _RERANKED_COUNT = 20
-# A chunk's headings are short, so a word in them already scores higher than one in its text.
-_FIELD_WEIGHTS = {"section": 0.25}
+# These say where a chunk is. They are short, so a word in them already scores higher than one in
+# its text.
+_FIELD_WEIGHTS = {"path": 0.25, "section": 0.25}
 _HIGHLIGHT_LENGTH = 300
 _PASSAGE_LENGTH_MAX = 1000  # a whole chunk
 _KEY = re.compile(r'(?:^|\.)("[^"]*"|[^.\[]+)')  # in the path of a payload field
@@ -99,7 +100,8 @@ def search(
         tenant: The tenant to search. The default is all that the client may read.
         mode: "hybrid", or only "dense" or "keyword" search.
         rerank: The name of a reranking model, such as `vectron.DEFAULT_RERANKER` in embedded mode.
-            It reads the fields with a text index, or else the payload's `section` and `text`.
+            It reads the fields with a text index, or else the payload's `path`, `section` and
+            `text`.
         rerank_count: How many of the best hits it reorders. The default is 20, or `limit` if that
             is larger.
 
@@ -155,7 +157,7 @@ def _hit(point, text_fields):
     strings = {key: value for key, value in payload.items() if isinstance(value, str)}
     indexed = _indexed_texts(payload, text_fields)
     # The source and the section are shown as such, and are the text only if there is no other.
-    labels = {key: indexed.pop(key) for key in ("path", "section") if key in indexed}
+    labels = {key: indexed.pop(key) for key in _FIELD_WEIGHTS if key in indexed}
     texts = indexed or labels or strings
     field = "text" if "text" in texts else max(texts, key=lambda k: len(texts[k]), default="")
     content = texts.get(field, "")

@@ -8,7 +8,7 @@ from vectron.data.rest import EMBEDDING_TIMEOUT_S, collection_path
 DENSE = "dense"
 BM25 = "bm25"
 BM25_MODEL = "qdrant/bm25"
-CHUNK_FIELDS = ("section", "text")  # the payload fields with the words of a document's chunk
+CHUNK_FIELDS = ("path", "section", "text")  # the payload fields with the words that find a chunk
 INDEX = {"type": "text", "scoring": True}
 _UNQUOTED_KEY = re.compile(r"[A-Za-z0-9_\x80-\U0010ffff-]+")
 
