@@ -45,7 +45,7 @@ image: $(if $(VECTRON_BINARY),,build) ## build the container image build/vectron
 .PHONY: wheel test-wheel
 CHROOT ?= build/debian-13
 
-wheel: $(if $(VECTRON_BINARY),,build) ## build a portable wheel and tarball into build/dist; VECTRON_BINARY=<file> skips the compile
+wheel: $(if $(VECTRON_BINARY),,build) ## build the wheels and the tarball into build/dist; VECTRON_BINARY=<file> skips the compile
 	@scripts/install-deps example
 	@deploy/build-wheel "$(or $(VECTRON_BINARY),build/release/vectron)" build/dist
 

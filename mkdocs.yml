@@ -20,6 +20,7 @@ theme:
   font: false
   features:
     - content.code.copy
+    - content.tabs.link
     - navigation.indexes
     - navigation.tabs
     - search.highlight
@@ -38,6 +39,8 @@ markdown_extensions:
       permalink: true
       toc_depth: 3
   - pymdownx.highlight
+  - pymdownx.tabbed:
+      alternate_style: true
   - pymdownx.superfences:
       custom_fences:
         - name: mermaid
@@ -55,6 +58,7 @@ nav:
       - concepts/indexing.md
       - concepts/*.md
   - Guides:
+      - guides/python.md
       - guides/embedded.md
       - guides/writing-data.md
       - guides/folders.md

@@ -1,11 +1,25 @@
-# Puts the server binary into the Python package. scikit-build-core runs this for ../pyproject.toml.
+# Puts the generated API and the server binary into the Python package. scikit-build-core runs this
+# for ../pyproject.toml.
 #
 # The binary comes from `make build`, so that pip and make share build/release and compile once.
 cmake_minimum_required(VERSION 3.23)
 project(vectron_package LANGUAGES NONE)
 
+option(VECTRON_CLIENT_ONLY "Leave the server binary out" OFF)
+
+find_package(Python REQUIRED COMPONENTS Interpreter)
+set(api "${CMAKE_CURRENT_BINARY_DIR}/api.py")
+add_custom_target(api ALL
+  COMMAND Python::Interpreter -B -m vectron_tools.python_api --grpc-tools "${api}"
+  WORKING_DIRECTORY "${CMAKE_CURRENT_SOURCE_DIR}" VERBATIM)
+install(FILES "${api}" DESTINATION vectron)
+
+if(VECTRON_CLIENT_ONLY)
+  return()
+endif()
 if(NOT CMAKE_SYSTEM_NAME STREQUAL "Linux")
-  message(FATAL_ERROR "Vectron runs only on Linux. On other systems, use its container image.")
+  message(FATAL_ERROR "The server runs only on Linux. On other systems, use its container image, "
+                      "and set VECTRON_CLIENT_ONLY=1 to install the client.")
 endif()
 
 set(VECTRON_BINARY "" CACHE STRING "A built server binary to package instead of compiling one")

@@ -1,4 +1,4 @@
-# A tag such as v1.0.0 creates a draft release with the wheel, the tarball, the image and the chart,
+# A tag such as v1.0.0 creates a draft release with the wheels, the tarball, the image and the chart,
 # and deploys the documentation site. A manual run only builds them.
 name: Release
 

@@ -36,7 +36,7 @@ def main():
     try:
         server = binary.find()
     except EmbeddedError as error:
-        return f"vectron: {error}"
+        return f"vectron: {error}. These commands work without it: {', '.join(_COMMANDS)}"
     if argv in ([], ["-h"], ["--help"]):
         _print_help(server)
         return 0 if argv else 2

@@ -19,5 +19,5 @@ def find():
             return str(path)
     raise EmbeddedError(
         f"the server binary {candidates[0]} is missing or not executable: run `pip install .` in "
-        "the repository, or set VECTRON_BINARY to a built binary"
+        "the repository without VECTRON_CLIENT_ONLY, or set VECTRON_BINARY to a built binary"
     )

@@ -109,7 +109,7 @@ def connect(path, *, settings=None, api_key=None, startup_timeout=STARTUP_TIMEOU
     if path == ":memory:" or "://" in path:
         raise EmbeddedError(
             f"the path is '{path}', but must be a local directory. For throwaway data, use "
-            "tempfile.TemporaryDirectory(). For a server, use QdrantClient(url=...)"
+            "tempfile.TemporaryDirectory(). For a server, use vectron.connect(url)"
         )
     path = os.path.realpath(os.path.expanduser(path))
     if settings is not None:
@@ -157,7 +157,7 @@ def _connect(path, settings, api_key, startup_timeout):
             except (OSError, ValueError, http.client.HTTPException) as error:
                 problem = (
                     f"another process serves it, but does not respond to plain HTTP ({error}). If "
-                    "it uses TLS or runs in another container, connect with QdrantClient(url=...)"
+                    "it uses TLS or runs in another container, use vectron.connect(url)"
                 )
         deadline = deadline or time.monotonic() + _JOIN_TIMEOUT_S
         if time.monotonic() > deadline:

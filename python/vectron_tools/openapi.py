@@ -38,9 +38,12 @@ std::string_view OpenApiJson() { return R"openapi(%s)openapi"; }
 """
 
 
-def generate(protoc="protoc"):
-    """Returns the text of the document that the server serves at /openapi.json."""
-    fields = dict(_fields(_compile(protoc)))
+def generate(*protoc):
+    """Returns the text of the document that the server serves at /openapi.json.
+
+    The arguments are the command that runs the protobuf compiler. The default is `protoc`.
+    """
+    fields = dict(_fields(_compile(protoc or ["protoc"])))
     used = set()
 
     def complete(schema):
@@ -75,7 +78,7 @@ def _merge(generated, written):
 
 def _compile(protoc):
     """Returns the descriptors of PROTOS, with their comments."""
-    command = [protoc, f"--proto_path={CHECKOUT / 'proto'}", *PROTOS]
+    command = [*protoc, f"--proto_path={CHECKOUT / 'proto'}", *PROTOS]
     with tempfile.TemporaryDirectory() as directory:
         path = pathlib.Path(directory) / "descriptors"
         flags = ["--include_source_info", f"--descriptor_set_out={path}"]

@@ -1,6 +1,6 @@
 """Installs the wheel and uses it as a new user would. scripts/test-wheel runs this in a chroot.
 
-The working directory has the wheel, the tarball, README.md and the folder that the README indexes.
+The working directory has the wheels, the tarball, README.md and the folder that the README indexes.
 """
 
 import os
@@ -25,7 +25,7 @@ with vectron.open("first") as client:
 start = time.monotonic()
 with vectron.open("first") as client:
     print(f"{time.monotonic() - start:.2f}")
-    assert client.count("c").count == 2
+    assert client.count("c").count == client.api.count_points("c")["result"]["count"] == 2
 """
 
 
@@ -35,7 +35,7 @@ def run(*command):
 
 def main():
     assert os.geteuid() != 0 and not any(map(shutil.which, ["cc", "make", "curl"]))
-    [wheel] = pathlib.Path().glob("*.whl")
+    [wheel] = pathlib.Path().glob("*manylinux*.whl")
     [tarball] = pathlib.Path().glob("*.tar.gz")
     print(f"{wheel}: {wheel.stat().st_size / 1e6:.1f} MB", flush=True)
     assert wheel.stat().st_size <= WHEEL_BYTES_MAX
@@ -58,6 +58,13 @@ def main():
     [unpacked] = pathlib.Path().glob("vectron-*/bin/vectron")
     assert run(unpacked, "version") == run("venv/bin/vectron", "version")
     print("The vectron command and the tarball work.", flush=True)
+
+    [client_wheel] = pathlib.Path().glob("*-any.whl")
+    run("venv/bin/pip", "install", "--no-deps", "--target", "client", f"./{client_wheel}")
+    assert not pathlib.Path("client/vectron/bin").exists()
+    run(
+        "env", "PYTHONPATH=client", "venv/bin/python", "-c", "import vectron; vectron.connect().api"
+    )
 
     run("venv/bin/pip", "install", f"./{wheel}[embed]")
     readme = pathlib.Path("README.md").read_text()

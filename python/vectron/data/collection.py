@@ -126,7 +126,10 @@ def _decode_point(record):
 
 
 class Collection:
-    """A collection that may not exist yet. Thread-safe. Methods raise RequestFailed."""
+    """A collection that may not exist yet. Thread-safe. Methods raise RequestFailed.
+
+    If `grpc` is None, only `upsert` works, and sends JSON.
+    """
 
     def __init__(self, rest, grpc, name):
         self.name = name
@@ -284,7 +287,8 @@ class Collection:
         return found if type(found) is int else None
 
     def upsert(self, points):
-        if any(type(each) is Document for point in points for each in point.vectors.values()):
+        vectors = (each for point in points for each in point.vectors.values())
+        if self._grpc is None or any(type(each) is Document for each in vectors):
             body = {"points": [msgspec.Raw(jsonl.encode_point(point)) for point in points]}
             path = f"{self._path}/points?wait=true"
             self._rest.call("PUT", path, body, timeout_s=EMBEDDING_TIMEOUT_S)

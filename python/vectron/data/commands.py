@@ -7,7 +7,6 @@ import json
 import pathlib
 import re
 import sqlite3
-import urllib.parse
 
 import msgspec
 
@@ -18,7 +17,7 @@ from vectron.data.documents import Cause, listing
 from vectron.data.errors import ELLIPSIS, RequestFailed, TransferError, print_status
 from vectron.data.loader import Loader, LoadOptions
 from vectron.data.mapping import MappingOptions
-from vectron.data.rest import Endpoint, RestClient, Retrier
+from vectron.data.rest import Endpoint, RestClient, Retrier, default_grpc_address
 from vectron.data.search import Searcher
 from vectron.data.source import SourceWithTenants
 
@@ -47,14 +46,6 @@ def _endpoint(url, key, key_file, ca_cert):
     if ca_cert and not endpoint.uses_tls:
         raise TransferError(f"a CA certificate was given, but {url} does not use https")
     return endpoint
-
-
-def _default_grpc_address(rest_url):
-    url = urllib.parse.urlsplit(rest_url)
-    # If REST is not on its default port, port 6334 may belong to another server on the same host.
-    if url.port != 6333:
-        raise TransferError(f"{rest_url} does not use port 6333, so --grpc HOST:PORT is required")
-    return url.netloc.removesuffix("6333") + "6334"
 
 
 class _Target(contextlib.ExitStack):
@@ -87,7 +78,11 @@ class _Target(contextlib.ExitStack):
     @functools.cached_property
     def _grpc(self):
         endpoint, address = self._addresses
-        client = GrpcClient(address or _default_grpc_address(endpoint.url), endpoint, self._retrier)
+        if not (address := address or default_grpc_address(endpoint.url)):
+            raise TransferError(
+                f"{endpoint.url} does not use port 6333, so --grpc HOST:PORT is required"
+            )
+        client = GrpcClient(address, endpoint, self._retrier)
         return self.enter_context(contextlib.closing(client))
 
     @functools.cached_property

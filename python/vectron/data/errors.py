@@ -14,17 +14,25 @@ def shorten(text, length_max):
 
 
 class TransferError(Exception):
-    """The command cannot continue. The message is shown without a traceback."""
+    """The call or command cannot continue. A command shows the message without a traceback."""
 
 
 class RequestFailed(TransferError):
-    """A request failed. `reason` is Vectron's error reason, or None if the response had none."""
+    """The server returned an error, or did not respond.
 
-    def __init__(self, message, reason=None, transient=False, retry_after_s=0.0):
+    Attributes:
+        reason: Vectron's error reason, such as "COLLECTION_NOT_FOUND", or None if there was none.
+        transient: Whether a later attempt may succeed. A write may have been applied nevertheless.
+        retry_after_s: How long the server asked to wait before that, in seconds.
+        response: The JSON of a REST error, which may list the points that were written, or None.
+    """
+
+    def __init__(self, message, reason=None, transient=False, retry_after_s=0.0, response=None):
         super().__init__(message)
         self.reason = reason
         self.transient = transient
         self.retry_after_s = retry_after_s
+        self.response = response
 
 
 def print_status(text):

@@ -17,7 +17,7 @@ from vectron.data.errors import TransferError, print_status, progress
 from vectron.data.jsonl import JsonlFile
 from vectron.data.mapping import guessed_columns, require_stated_types, resolve
 from vectron.data.npy import NumpyFile
-from vectron.data.points import FLOAT, BadRow, Document, MultiVector, SparseVector
+from vectron.data.points import BadRow, Document
 from vectron.data.source import Source, split_into_batches
 from vectron.data.table import Column, Content, Selection, Table, Text, is_unusual_number, text_type
 
@@ -149,14 +149,6 @@ class PartitionedTable(Table):
             yield record | self.partition if self.partition and type(record) is dict else record
 
 
-def _vector_shape(vector):
-    if type(vector) is SparseVector:
-        return "VECTOR_KIND_SPARSE", 0
-    if type(vector) is MultiVector:
-        return "VECTOR_KIND_MULTI", len(vector.values) // FLOAT.itemsize // vector.count
-    return "VECTOR_KIND_DENSE", len(vector) // FLOAT.itemsize
-
-
 class FileSource(Source):
     """Files that other programs wrote, read in order under one Mapping.
 
@@ -210,14 +202,7 @@ class FileSource(Source):
                 f"the column '{column}' {reason}, so it cannot have a text index, and the "
                 f"collection {name} has no sparse vector field '{text.BM25}' to use instead"
             )
-        if has_bm25 or path in text.scored_fields(info):
-            self.missing_indexes = {}
-        elif path in (info.get("payload_schema") or {}):
-            # Replacing that index would change what filters match.
-            raise TransferError(
-                f"the field '{column}' of {name} has an index, but not a text index with scoring. "
-                "Delete that index, or use a new collection."
-            )
+        self.missing_indexes = {} if has_bm25 else text.missing_index(name, info, column)
         model = text.model_for_collection(name, info["config"], self.mapping.model)
         self.mapping = dataclasses.replace(self.mapping, model=model, has_bm25=has_bm25)
 
@@ -350,7 +335,7 @@ class FileSource(Source):
                 elif row:
                     for name, vector in row.vectors.items():
                         if type(vector) is not Document:
-                            shapes[name][_vector_shape(vector)] += 1
+                            shapes[name][points.vector_shape(vector)] += 1
             if batch.position + len(batch.rows) >= _SAMPLE_ROWS and not missing():
                 break
         for column, name in self.mapping.vectors.items():

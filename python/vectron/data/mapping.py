@@ -27,7 +27,7 @@ from vectron.data.table import (
     Text,
 )
 
-_CONVENTIONAL_VECTOR_NAME = re.compile(r"_*(vector|embedding|vec|emb)s?", re.IGNORECASE)
+CONVENTIONAL_VECTOR_NAME = re.compile(r"_*(vector|embedding|vec|emb)s?", re.IGNORECASE)
 _VECTOR_NAME = re.compile(r"vector|embed|(?<![a-z])(vec|emb)s?(?![a-z])", re.IGNORECASE)
 _ID_NAME = re.compile(r"_*(id|uuid)_*", re.IGNORECASE)
 _UNNAMED_INDEXES = (UNNAMED_INDEX, "__null_dask_index__")
@@ -323,11 +323,11 @@ def _is_clear_vector(name, contents):
     lists = {other: each for other, each in others.items() if _has_lists(other, each)}
     if any(map(_VECTOR_NAME.search, lists)) or Content.SPARSE in lists.values():
         return False
-    if _CONVENTIONAL_VECTOR_NAME.fullmatch(name):
+    if CONVENTIONAL_VECTOR_NAME.fullmatch(name):
         return content != Content.SPARSE or Content.FLOATS not in lists.values()
     # A list of integers is more often tokens or labels, and a column such as `embedding` that has
     # no lists probably holds the vectors in a form that cannot be read.
-    if content in _INTEGER_LISTS or any(map(_CONVENTIONAL_VECTOR_NAME.fullmatch, others)):
+    if content in _INTEGER_LISTS or any(map(CONVENTIONAL_VECTOR_NAME.fullmatch, others)):
         return False
     if _VECTOR_NAME.search(name):
         return {*lists.values()} <= {Content.INTEGERS}

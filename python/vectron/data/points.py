@@ -82,10 +82,7 @@ class Point(NamedTuple):
         """Returns the approximate size in memory. The point takes fewer bytes in a request."""
         size = 300 + len(self.payload)
         for vector in self.vectors.values():
-            if type(vector) is Document:
-                size += len(vector.text)
-            else:
-                size += len(vector) if type(vector) is bytes else len(vector.values)
+            size += len(vector.text) if type(vector) is Document else float_bytes(vector)
             if type(vector) is SparseVector:
                 size += 40 * len(vector.indices)
         return size
@@ -155,6 +152,20 @@ def round_vector(vector, datatype):
         else:
             rounded = values.clip(0, 255).astype(np.uint8)
     return rounded.astype(FLOAT).tobytes()
+
+
+def float_bytes(vector):
+    """Returns the size of a vector's components. A Document has none yet."""
+    return len(vector if type(vector) is bytes else getattr(vector, "values", b""))
+
+
+def vector_shape(vector):
+    """Returns the name of its vectron.v1.VectorKind, and its dimension."""
+    if type(vector) is SparseVector:
+        return "VECTOR_KIND_SPARSE", 0
+    if type(vector) is MultiVector:
+        return "VECTOR_KIND_MULTI", len(vector.values) // FLOAT.itemsize // vector.count
+    return "VECTOR_KIND_DENSE", len(vector) // FLOAT.itemsize
 
 
 def join_multivector(rows):

@@ -2,6 +2,7 @@
 
 import abc
 import dataclasses
+import os
 import pathlib
 import random
 import ssl
@@ -70,6 +71,36 @@ def allowed_page_size(strict_mode, requested):
     return min(requested, limit or requested)
 
 
+def default_grpc_address(url, port=None):
+    """Returns "HOST:PORT" for the server whose REST address is `url`, or None if it is unknown."""
+    parts = urllib.parse.urlsplit(url)
+    if port is None and url.rstrip("/") == os.environ.get("VECTRON_URL", "").rstrip("/"):
+        if address := os.environ.get("VECTRON_GRPC"):
+            return address
+    # If REST is not on its default port, port 6334 may belong to another server on the same host.
+    if port is None and parts.port != 6333:
+        return None
+    host = f"[{parts.hostname}]" if ":" in parts.hostname else parts.hostname
+    return f"{host}:{port or 6334}"
+
+
+def response_error(request, code, headers, body):
+    """Returns the RequestFailed for an error response. `request` is the method and the URL."""
+    try:
+        response = msgspec.json.decode(body)
+        message, reason = response["status"]["error"], response["status"].get("reason")
+    except (msgspec.MsgspecError, KeyError, TypeError):
+        message, reason, response = shorten(body.decode(errors="replace"), 200), None, None
+    retry_after = headers.get("Retry-After", "")
+    return RequestFailed(
+        f"{request}: status {code}: {message}",
+        reason,
+        transient=code in (408, 429, 502, 503, 504),
+        retry_after_s=int(retry_after) if retry_after.isdecimal() else 0,
+        response=response,
+    )
+
+
 class Rest(abc.ABC):
     """Sends idempotent requests. Subclasses provide the transport."""
 
@@ -118,18 +149,7 @@ class Rest(abc.ABC):
         code, headers, body = self._send(method, path, data, timeout_s)
         if code == 200:
             return body
-        try:
-            status = msgspec.json.decode(body)["status"]
-            message, reason = status["error"], status.get("reason")
-        except (msgspec.MsgspecError, KeyError, TypeError):
-            message, reason = shorten(body.decode(errors="replace"), 200), None
-        retry_after = headers.get("Retry-After", "")
-        raise RequestFailed(
-            f"{method} {self.url}{path}: status {code}: {message}",
-            reason,
-            transient=code in (408, 429, 502, 503, 504),
-            retry_after_s=int(retry_after) if retry_after.isdecimal() else 0,
-        )
+        raise response_error(f"{method} {self.url}{path}", code, headers, body)
 
 
 class RestClient(Rest):
@@ -157,26 +177,14 @@ class RestClient(Rest):
 
 
 class QdrantClientRest(Rest):
-    """Uses the connection and credentials of a qdrant_client.QdrantClient.
-
-    It bypasses the client's request models, which cannot express a vector field's model.
-    """
+    """Uses the connection and credentials of a qdrant_client.QdrantClient."""
 
     def __init__(self, client, retrier):
-        self._api = client.http.client
-        super().__init__(self._api.host, retrier)
+        from vectron.transport import Transport  # The commands start faster without its imports.
+
+        self._transport = Transport(client)
+        super().__init__(self._transport.url, retrier)
 
     def _send(self, method, path, data, timeout_s):
-        from qdrant_client.common.client_exceptions import ResourceExhaustedResponse
-        from qdrant_client.http.exceptions import ResponseHandlingException, UnexpectedResponse
-
-        options = {"headers": {"Content-Type": "application/json"}, "timeout": timeout_s}
-        try:
-            body = self._api.request(type_=dict, method=method, url=path, content=data, **options)
-        except UnexpectedResponse as error:
-            return error.status_code, error.headers, error.content
-        except ResourceExhaustedResponse as error:
-            return 429, {"Retry-After": str(error.retry_after_s)}, str(error).encode()
-        except ResponseHandlingException as error:
-            raise RequestFailed(f"{method} {self.url}{path}: {error}", transient=True) from None
-        return 200, {}, msgspec.json.encode(body)
+        response = self._transport.send(method, path, data, timeout_s)
+        return response.status_code, response.headers, response.content

@@ -20,6 +20,7 @@ from vectron.data.rest import (
 MODES = ("hybrid", "dense", "keyword")
 _FUSED_COUNT = 100
 _RERANKED_COUNT = 20
+_PAGE_SIZE = 1000
 # These say where a chunk is. They are short, so a word in them already scores higher than one in
 # its text.
 _FIELD_WEIGHTS = {"path": 0.25, "section": 0.25}
@@ -34,7 +35,7 @@ class Hit:
 
     Attributes:
         id: The point's id.
-        score: Higher is better, unless a dense search alone uses a distance.
+        score: Higher is better, unless a dense search alone uses a distance. None without a query.
         source: Where the text is from: "guide.md:12", "book.pdf, page 3", or else "point 7".
         section: The headings around it, or None.
         passage: The part of `text` that best matches the question's words. If there is none, or the
@@ -44,10 +45,12 @@ class Hit:
         text: The payload's `text`, or else its longest string. Fields with a text index go first.
         payload: The whole payload.
         other_texts: By field, the other texts that were searched by keyword, such as a title.
+        tenant: The point's tenant, in a multi-tenant collection.
+        vector: If it was asked for, the vector, or a dict with that of each named field.
     """
 
     id: int | str
-    score: float
+    score: float | None
     source: str
     section: str | None
     passage: str
@@ -55,6 +58,8 @@ class Hit:
     text: str
     payload: dict
     other_texts: dict[str, str] = dataclasses.field(default_factory=dict)
+    tenant: int | str | None = None
+    vector: list | dict | None = None
 
     def excerpt(self, length_max: int = _PASSAGE_LENGTH_MAX) -> tuple[str, list[tuple[int, int]]]:
         """Returns the text to show for this hit, and the (begin, end) of the matches in it.
@@ -164,7 +169,7 @@ def _hit(point, text_fields):
     highlight = next((each for each in point.get("highlights", ()) if each["field"] == field), {})
     return Hit(
         id=point["id"],
-        score=point["score"],
+        score=point.get("score"),
         source=_source(point),
         section=strings.get("section"),
         passage=highlight.get("text", content[:_PASSAGE_LENGTH_MAX]),
@@ -172,6 +177,8 @@ def _hit(point, text_fields):
         text=content,
         payload=payload,
         other_texts={name: each for name, each in indexed.items() if name != field},
+        tenant=point.get("shard_key"),
+        vector=point.get("vector"),
     )
 
 
@@ -184,6 +191,7 @@ class Searcher:
             raise TransferError(f"the collection {collection} does not exist")
         self._rest = rest
         self._name = collection
+        self._info = info
         config = info["config"]
         self._strict_mode = config.get("strict_mode_config") or {}
         self._dense_fields = list(config.get("embedding_models", ()))
@@ -205,34 +213,63 @@ class Searcher:
         mode="hybrid",
         rerank=None,
         rerank_count=None,
+        using=None,
+        recall=None,
+        with_vectors=False,
     ):
-        """The arguments are those of the function `search`, but `filter` must be a dict."""
-        if not isinstance(question, str) or not question.strip():
-            raise TransferError("the question must be a text that is not empty")
+        """The arguments are those of `Collection.search`, as plain dicts and lists."""
+        is_vector = isinstance(question, list | tuple | dict)
+        if not is_vector and not (isinstance(question, str) and question.strip()):
+            raise TransferError("the question must be a text that is not empty, or a vector")
+        if is_vector and (rerank or mode == "keyword"):
+            raise TransferError("reranking and keyword search need a text, not a vector")
         if mode not in MODES:
             raise TransferError(f"the mode is {mode!r}, but must be one of {', '.join(MODES)}")
         if rerank_count is not None and not rerank:
             raise TransferError("a number of hits to rerank needs a reranking model")
         if rerank_count is None:
             rerank_count = max(limit, allowed_page_size(self._strict_mode, _RERANKED_COUNT))
-        request = self._first_stage(question, mode, rerank_count if rerank else limit)
+        queries = [] if mode == "keyword" else self._vector_queries(question, using, recall)
+        has_keywords = mode != "dense" and not is_vector
+        queries += self._keyword_queries(question) if has_keywords else ()
+        request = self._fused(queries, mode, rerank_count if rerank else limit)
         if rerank:
             fields = self._text_fields or list(text.CHUNK_FIELDS)
             query = {"rerank": {"text": question, "model": rerank, "fields": fields}}
             request = {"prefetch": request, "query": query, "limit": limit}
         request |= {"filter": filter, "shard_key": tenant, "with_payload": True}
-        if self._text_fields and mode != "dense":
+        request["with_vector"] = with_vectors
+        if self._text_fields and has_keywords:
             request["highlight"] = {"length": _HIGHLIGHT_LENGTH}
         path = f"{collection_path(self._name)}/points/query"
         result = self._rest.call("POST", path, request, timeout_s=EMBEDDING_TIMEOUT_S)
         return [_hit(point, self._text_fields) for point in result["points"]]
 
-    def _first_stage(self, question, mode, limit):
-        queries = []
-        if mode != "keyword":
-            queries += ({"query": {"text": question}, "using": name} for name in self._dense_fields)
-        if mode != "dense":
-            queries += self._keyword_queries(question)
+    def scroll(self, filter, tenant, limit, with_vectors):
+        """Returns a Hit for each point that matches, or for the first `limit` unless that is None."""
+        request = {"filter": filter, "shard_key": tenant, "with_vector": with_vectors}
+        path = f"{collection_path(self._name)}/points/scroll"
+        hits, page_size = [], allowed_page_size(self._strict_mode, _PAGE_SIZE)
+        while size := page_size if limit is None else min(page_size, limit - len(hits)):
+            page = self._rest.call("POST", path, request | {"limit": size})
+            hits += (_hit(point, self._text_fields) for point in page["points"])
+            request["offset"] = page["next_page_offset"]
+            if request["offset"] is None:
+                break
+        return hits
+
+    def _vector_queries(self, question, using, recall):
+        query = {"text": question} if isinstance(question, str) else question
+        if using is not None:
+            fields = [using]
+        elif query is question:
+            fields = [text.only_dense_field(self._name, self._info)]
+        else:
+            fields = self._dense_fields
+        params = {} if recall is None else {"params": {"recall": recall}}
+        return [{"query": query, "using": name, **params} for name in fields]
+
+    def _fused(self, queries, mode, limit):
         if not queries:
             needs = {"dense": "a vector field with a model", "keyword": "a text index with scoring"}
             missing = needs.get(mode) or " or ".join(needs.values())

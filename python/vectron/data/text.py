@@ -26,6 +26,46 @@ def scored_fields(info):
     return sorted(name for name in indexes if (indexes[name].get("params") or {}).get("scoring"))
 
 
+def missing_index(name, info, key):
+    """Returns {path: INDEX} unless the payload field `key` has such an index, and else {}.
+
+    `info` is the REST description of the collection `name`. Raises TransferError if the field cannot
+    get one.
+    """
+    if (path := payload_path(key)) is None:
+        raise TransferError(f"'{key}' has \" or \\ in its name, so it cannot have a text index")
+    if path in scored_fields(info):
+        return {}
+    if path in (info.get("payload_schema") or {}):
+        # Replacing that index would change what filters match.
+        raise TransferError(
+            f"the field '{key}' of {name} has an index, but not a text index with scoring. "
+            "Delete that index, or use a new collection."
+        )
+    return {path: INDEX}
+
+
+def dense_fields(info):
+    """Returns the settings of each dense vector field by name. The unnamed one is ""."""
+    vectors = info["config"]["params"].get("vectors") or {}
+    return {"": vectors} if isinstance(vectors.get("size"), int) else vectors
+
+
+def vector_fields(info):
+    return [*dense_fields(info), *(info["config"]["params"].get("sparse_vectors") or ())]
+
+
+def only_dense_field(name, info):
+    """Returns the field for a vector that comes without a name, or raises TransferError."""
+    fields = list(dense_fields(info))
+    if "" in fields or len(fields) == 1:
+        return min(fields)
+    problem = (
+        f"several dense vector fields. Name one of {fields}" if fields else "no dense vector field"
+    )
+    raise TransferError(f"the collection {name} has {problem}")
+
+
 def models(model, with_bm25):
     """Returns the model of each vector field. `model` embeds the text, and may be None."""
     return ({DENSE: model} if model else {}) | ({BM25: BM25_MODEL} if with_bm25 else {})
