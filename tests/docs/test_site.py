@@ -59,6 +59,7 @@ def test_site_builds_without_warnings(binary, tmp_path):
         "metrics": "vectron_gateway_requests_total",
     }.items():
         assert expected in (tmp_path / f"reference/{page}.html").read_text(encoding="utf-8"), page
+    assert ">Python</label>" in (tmp_path / "guides/filtering.html").read_text(encoding="utf-8")
 
 
 def test_paths_in_documentation_exist():

@@ -1,7 +1,9 @@
-"""MkDocs hooks that complete the reference pages and expand wildcards in the navigation."""
+"""MkDocs hooks that complete the reference pages, make tabs, and expand wildcards in `nav`."""
 
 import os
 import pathlib
+import re
+import textwrap
 
 from mkdocs.exceptions import PluginError
 
@@ -10,6 +12,9 @@ from vectron_tools.docs import grpc_page, rest_page, server_pages
 
 # In a reference page, the text after this line is for readers of a checkout.
 MARKER = "<!-- The site replaces the rest of this page with the generated reference. -->"
+
+# A shell example that is directly followed by the same in Python.
+ALTERNATIVES = re.compile(r"(?m)^(```sh\n(?:(?!```).*\n)*```)\n\n(```python\n(?:(?!```).*\n)*```)")
 
 GENERATORS = {
     "rest-api": lambda: rest_page.render(openapi.generate()),
@@ -27,9 +32,14 @@ def on_config(config):
 def on_page_markdown(markdown, page, **_):
     introduction, marker, _ = markdown.partition(MARKER)
     if not marker:
-        return markdown
+        return ALTERNATIVES.sub(_tabs, markdown)
     blocks = GENERATORS[page.file.name]()
     return introduction + "\n\n".join(block for block in blocks if block) + "\n"
+
+
+def _tabs(match):
+    tabs = zip(("curl", "Python"), match.groups())
+    return "\n\n".join(f'=== "{name}"\n\n{textwrap.indent(code, "    ")}' for name, code in tabs)
 
 
 def _binary():

@@ -47,6 +47,7 @@ def _operation(request, operation, components):
     schemas = components["schemas"]
     yield f"### {operation['summary']} {{#{operation['operationId']}}}"
     yield from (f"```text\n{request}\n```", operation["description"])
+    yield f"**[In Python](../guides/python.md):** `client.api.{operation['operationId']}`"
 
     parameters = operation.get("parameters", [])
     common = [components["parameters"][_name(each)] for each in parameters if "$ref" in each]
