@@ -5,10 +5,11 @@ import contextlib
 import json
 import re
 import sys
+import types
 
 import mcp
 import pytest
-from data_support import rest
+from data_support import rest, rest_proxy
 from document_files import pdf, write_files
 from fake_provider import FakeProvider, embedding
 from qdrant_client import QdrantClient, models
@@ -208,6 +209,25 @@ def test_a_hit_is_shown_whole_or_with_a_mark_at_each_cut(client, shared_server, 
     client.delete_collection("long")
     [hit] = found.structured_content["result"]
     assert re.fullmatch("….{1800,2200}Geysers.{1800,2200}…", hit["text"])
+
+
+def test_the_servers_warning_of_a_partial_result_is_passed_on(client, shared_server, capsys):
+    def add_warning(_, forward):
+        status, body = forward()
+        warnings = [{"code": "TOO_MANY_COMPLETIONS", "message": "some words were left out"}]
+        return status, json.dumps(json.loads(body) | {"warnings": warnings}).encode()
+
+    with rest_proxy(shared_server.http_url, add_warning) as url:
+        with pytest.warns(UserWarning, match="some words"):
+            vectron.connect(url).collection("notes").search("moon")
+        assert cli.main(["search", "--url", url, "notes", "moon"]) == 0
+        assert capsys.readouterr().err == "warning: some words were left out\n"
+        calls = [("search", {"query": word}) for word in ("moon", "zzz")]
+        found, empty = call_tools(
+            types.SimpleNamespace(http_url=url), ["notes", "--mode=keyword"], *calls
+        )
+    assert found.structured_content["result"][0]["warning"] == "some words were left out"
+    assert empty.is_error and "some words" in empty.content[0].text
 
 
 def call_tools(server, arguments, *calls):

@@ -358,7 +358,7 @@ def _search_options(args):
 
 
 def _search(args, target):
-    searcher = Searcher(target.rest, args.collection)
+    searcher = Searcher(target.rest, args.collection, lambda text: print_status(f"warning: {text}"))
     hits = searcher.search(" ".join(args.words), limit=args.limit, **_search_options(args))
     (search_output.print_json_lines if args.json else search_output.print_hits)(hits)
     if not hits:

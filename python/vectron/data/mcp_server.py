@@ -20,6 +20,7 @@ class Passage(BaseModel):
     section: str | None = Field(description="The headings around the text")
     text: str = Field(description="A long text is cut around the best match, with … at each cut")
     score: float
+    warning: str | None = Field(description="Why the search may have missed other passages")
 
 
 @contextlib.contextmanager
@@ -63,14 +64,19 @@ def serve(rest, collections, options):
             if collection is not None or len(names) != 1:
                 raise ToolError(f"`collection` must be one of {names}")
             [collection] = names
+        warnings = []
         with _reported_to_caller():
-            hits = Searcher(rest, collection).search(query, limit=limit, **options)
+            hits = Searcher(rest, collection, warnings.append).search(query, limit=limit, **options)
+        warning = " ".join(warnings) or None
+        if warning and not hits:
+            raise ToolError(f"nothing was found, but the search was incomplete: {warning}")
         return [
             Passage(
                 source=hit.source,
                 section=hit.section,
                 text=hit.excerpt(_TEXT_LENGTH_MAX)[0],
                 score=hit.score,
+                warning=warning,
             )
             for hit in hits
         ]

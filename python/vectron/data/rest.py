@@ -108,13 +108,18 @@ class Rest(abc.ABC):
         self.url = url.rstrip("/")
         self._retrier = retrier
 
-    def call(self, method, path, body=None, result_type=object, timeout_s=TIMEOUT_S):
-        """Returns the response's `result` decoded as `result_type`, or raises RequestFailed."""
+    def call(self, method, path, body=None, result_type=object, timeout_s=TIMEOUT_S, warn=None):
+        """Returns the response's `result` decoded as `result_type`, or raises RequestFailed.
+
+        `warn` gets the message of each of the response's warnings.
+        """
         request = None if body is None else msgspec.json.encode(body)
         data = self._retrier.run(lambda: self._attempt(method, path, request, timeout_s))
         try:
-            result = msgspec.json.decode(data, type=dict[str, msgspec.Raw])["result"]
-            return msgspec.json.decode(result, type=result_type)
+            members = msgspec.json.decode(data, type=dict[str, msgspec.Raw])
+            for each in msgspec.json.decode(members.get("warnings", b"[]")) if warn else ():
+                warn(each["message"])
+            return msgspec.json.decode(members["result"], type=result_type)
         except (msgspec.MsgspecError, KeyError) as error:
             raise RequestFailed(f"{method} {self.url}{path}: invalid response: {error}") from None
 

@@ -6,6 +6,7 @@ builds the same queries.
 
 import dataclasses
 import re
+import warnings
 
 from vectron.data import text
 from vectron.data.errors import ELLIPSIS, TransferError, shorten
@@ -183,15 +184,19 @@ def _hit(point, text_fields):
 
 
 class Searcher:
-    """Searches a collection by the fields that it has now. Methods raise TransferError."""
+    """Searches a collection by the fields that it has now. Methods raise TransferError.
 
-    def __init__(self, rest, collection):
+    `warn` is called with a message whenever the server says that a result may be partial.
+    """
+
+    def __init__(self, rest, collection, warn=warnings.warn):
         info = rest.collection_info(collection)
         if info is None:
             raise TransferError(f"the collection {collection} does not exist")
         self._rest = rest
         self._name = collection
         self._info = info
+        self._warn = warn
         config = info["config"]
         self._strict_mode = config.get("strict_mode_config") or {}
         self._dense_fields = list(config.get("embedding_models", ()))
@@ -242,7 +247,9 @@ class Searcher:
         if self._text_fields and has_keywords:
             request["highlight"] = {"length": _HIGHLIGHT_LENGTH}
         path = f"{collection_path(self._name)}/points/query"
-        result = self._rest.call("POST", path, request, timeout_s=EMBEDDING_TIMEOUT_S)
+        result = self._rest.call(
+            "POST", path, request, timeout_s=EMBEDDING_TIMEOUT_S, warn=self._warn
+        )
         return [_hit(point, self._text_fields) for point in result["points"]]
 
     def scroll(self, filter, tenant, limit, with_vectors):
