@@ -23,17 +23,19 @@ constexpr std::string_view kIvfMagic = "VTRNIVFL";
 constexpr uint32_t kIvfFormat = 1;
 
 // A directory has the id of the root, and then for each chunk this header, the centroid's bytes if
-// `first_member` is 0, and the members.
+// `first_member` is 0, and the members. A header whose level is kMemberList has no chunk. It is
+// followed only by members, which replace the first ones of its node.
+constexpr uint32_t kMemberList = UINT32_MAX;
 struct ChunkHeader {
-  uint64_t checksum;
-  IvfNodeId id;
-  uint32_t founder_count;
-  uint32_t lost_founder_count;
-  uint32_t first_member;
-  uint32_t count;
-  uint32_t level;
-  float radius;
-  float centroid_step;
+  uint64_t checksum = 0;
+  IvfNodeId id = 0;
+  uint32_t original_count = 0;
+  uint32_t lost_original_count = 0;
+  uint32_t first_member = 0;
+  uint32_t count = 0;
+  uint32_t level = 0;
+  float radius = 0;
+  float centroid_step = 0;
 };
 static_assert(sizeof(ChunkHeader) == 40 && sizeof(IvfMember) == 6);
 
@@ -70,36 +72,48 @@ StatusOr<PagePtr> EncodeAgain(const IvfSpace& space, const VectorSource& source,
 }
 
 // Applies the chunks of a directory to `nodes`. Returns false if it is malformed.
-bool Replay(const IvfSpace& space, const IvfFilePtr& file, std::string_view directory,
+bool Replay(const IvfSpace& space, const std::shared_ptr<IvfFile>& file, std::string_view directory,
             absl::flat_hash_map<IvfNodeId, IvfNode>* nodes) {
   uint64_t offset = 0;
   while (directory.size() >= sizeof(ChunkHeader)) {
     const auto header = LoadUnaligned<ChunkHeader>(directory.data());
     directory.remove_prefix(sizeof(header));
     const size_t component_bytes = header.centroid_step == 0 ? sizeof(float) : 1;
-    const size_t centroid_bytes = header.first_member > 0 ? 0 : space.row_size() * component_bytes;
+    const bool has_centroid = header.first_member == 0 && header.level != kMemberList;
+    const size_t centroid_bytes = has_centroid ? space.row_size() * component_bytes : 0;
     const size_t member_bytes = size_t{header.count} * sizeof(IvfMember);
     if (directory.size() < centroid_bytes + member_bytes) return false;
     const std::string_view centroid = directory.substr(0, centroid_bytes);
     const char* const members = directory.data() + centroid_bytes;
     directory.remove_prefix(centroid_bytes + member_bytes);
+    IvfNode& node = (*nodes)[header.id];
+    if (header.level == kMemberList) {
+      // The lengths differ if a chunk was in a file that is gone. A later one then replaces it.
+      const size_t count = std::min<size_t>(header.count, node.members.size());
+      if (count > 0) std::memcpy(node.members.data(), members, count * sizeof(IvfMember));
+      node.member_file = file;
+      node.member_file_count = header.count;
+      file->member_list_bytes += member_bytes;
+      continue;
+    }
+
     const IvfChunk chunk{header.count, nullptr, file, offset, header.checksum};
     offset += header.count * BytesPerCode(space);
-
-    IvfNode& node = (*nodes)[header.id];
     size_t kept_count = 0;
     size_t end = 0;
     while (kept_count < node.chunks.size() && end < header.first_member)
       end += node.chunks[kept_count++].count;
     // The chunk before it was in a file that is gone, so a later one has replaced both.
     if (end != header.first_member) continue;
-    if (end == 0)
+    if (end == 0) {
       node.centroid = std::make_shared<Centroid>(header.centroid_step, std::string(centroid));
+      node.member_file = nullptr;
+    }
     if (!std::isfinite(node.centroid->norm()) || !std::isfinite(header.radius)) return false;
     node.level = header.level;
     node.radius = header.radius;
-    node.founder_count = header.founder_count;
-    node.lost_founder_count = header.lost_founder_count;
+    node.original_count = header.original_count;
+    node.lost_original_count = header.lost_original_count;
     node.chunks.resize(kept_count);
     node.chunks.push_back(chunk);
     node.members.reserve(end + header.count);
@@ -149,15 +163,29 @@ StatusOr<IvfFilePtr> WriteIvfFile(IndexFilePtr file, std::span<const IvfNodeId> 
   std::string buffer;
   std::string directory;
   AppendBytesOf(tree->root(), &directory);
+  // A chunk that starts at the first member has all of them.
+  const auto needs_member_list = [](const IvfNode& node) {
+    return node.has_unsaved_numbers && node.chunks.front().file != nullptr;
+  };
   std::vector<IvfChunk> chunks;
   for (const IvfNodeId id : ids) {
     const IvfNode& node = tree->node(id);
+    if (needs_member_list(node)) {
+      const auto count = static_cast<uint32_t>(node.members.size());
+      AppendBytesOf(ChunkHeader{.id = id, .count = count, .level = kMemberList}, &directory);
+      for (const IvfMember member : node.members) AppendBytesOf(member, &directory);
+      written->member_list_bytes += count * sizeof(IvfMember);
+    }
     const IvfChunk& chunk = node.chunks.back();
+    if (chunk.file != nullptr) {
+      chunks.push_back(chunk);
+      continue;
+    }
     const size_t first = node.members.size() - chunk.count;
     chunks.push_back({chunk.count, node.level > 0 ? chunk.codes : nullptr, written,
                       written->code_bytes, ChecksumOf(chunk.codes)});
     AppendBytesOf(
-        ChunkHeader{chunks.back().checksum, id, node.founder_count, node.lost_founder_count,
+        ChunkHeader{chunks.back().checksum, id, node.original_count, node.lost_original_count,
                     static_cast<uint32_t>(first), static_cast<uint32_t>(chunk.count), node.level,
                     node.radius, node.centroid->step()},
         &directory);
@@ -176,8 +204,16 @@ StatusOr<IvfFilePtr> WriteIvfFile(IndexFilePtr file, std::span<const IvfNodeId> 
   VECTRON_RETURN_IF_ERROR(
       out.Write({std::as_bytes(std::span(buffer)), std::as_bytes(std::span(directory))}));
   VECTRON_RETURN_IF_ERROR(out.Sync());
-  for (size_t i = 0; i < ids.size(); ++i)
-    tree->Change(ids[i], [&](IvfNode& node) { node.chunks.back() = std::move(chunks[i]); });
+  for (size_t i = 0; i < ids.size(); ++i) {
+    tree->Change(ids[i], [&](IvfNode& node) {
+      if (needs_member_list(node)) {
+        node.member_file = written;
+        node.member_file_count = static_cast<uint32_t>(node.members.size());
+      }
+      node.has_unsaved_numbers = false;
+      node.chunks.back() = std::move(chunks[i]);
+    });
+  }
   return IvfFilePtr(written);
 }
 
@@ -191,10 +227,12 @@ StatusOr<IvfTree> LoadIvfTree(std::shared_ptr<const IvfContext> context,
   for (const IndexFilePtr& file : files) {
     VECTRON_ASSIGN_OR_RETURN(const IndexFileReader::Directory directory,
                              IndexFileReader(*file).ReadDirectory(kIvfMagic, kIvfFormat));
-    loaded->emplace_back(new IvfFile{file, directory.offset, directory.file_bytes});
+    const std::shared_ptr<IvfFile> opened(
+        new IvfFile{file, directory.offset, directory.file_bytes});
+    loaded->push_back(opened);
     const std::string_view bytes = directory.bytes;
     if (bytes.size() < sizeof(IvfNodeId) ||
-        !Replay(tree.space(), loaded->back(), bytes.substr(sizeof(IvfNodeId)), &nodes)) {
+        !Replay(tree.space(), opened, bytes.substr(sizeof(IvfNodeId)), &nodes)) {
       return Corruption(file->path() + " has an invalid directory");
     }
     tree.set_root(LoadUnaligned<IvfNodeId>(bytes.data()));

@@ -12,12 +12,12 @@
 
 // The files of an IVF index are a log of immutable chunks, as in a Bw-tree. A file has the codes of
 // its chunks, and then a directory with their members and with what else has changed in their
-// nodes. A chunk replaces those of its node that do not end before it. A file is deleted once none
-// of its chunks is in use.
+// nodes. A chunk replaces those of its node that do not end before it. A directory can also list
+// the members of a node again, with new numbers. A file is deleted once nothing in it is in use.
 
 namespace vectron::index {
 
-// Writes the unsaved chunks of the nodes `ids` to a new file, and syncs it. Fails with DISK_FULL or
+// Writes what is unsaved of the nodes `ids` to a new file, and syncs it. Fails with DISK_FULL or
 // INTERNAL, and then leaves the tree as it was.
 StatusOr<IvfFilePtr> WriteIvfFile(IndexFilePtr file, std::span<const IvfNodeId> ids,
                                   Runtime* runtime, IvfTree* tree);

@@ -90,6 +90,8 @@ Status IvfIndex::Add(PointReader* point) {
   if (!point->HasVector(definition().field_number())) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const NamedVector* vector, point->Vector(definition().field_number()));
   batch_.numbers.push_back(point->number());
+  if (point->ChangeOf(definition().field_number()) == PointReader::VectorChange::kUnchanged)
+    batch_.renumbered.emplace_back(point->previous_number(), point->number());
   batch_.values.insert(batch_.values.end(), vector->values.begin(), vector->values.end());
   const bool is_full = batch_.numbers.size() == kStepVectorCount ||
                        batch_.values.size() * sizeof(float) >= kQueueBytesMax / 4;
@@ -167,11 +169,17 @@ Status IvfIndex::InsertSome(const LiveNumbers& live) {
   size_t batch_count = 0;
   for (size_t count = 0; batch_count < current->batches.size() && count < kStepVectorCount;) {
     const IvfBatch& batch = *current->batches[batch_count++];
-    count += batch.numbers.size();
-    updater_->Insert(batch, live).IgnoreError();
+    count += batch.numbers.size() - batch.renumbered.size();
   }
+  const StatusOr<size_t> renumbered_count =
+      updater_->Insert(std::span(current->batches).first(batch_count), live);
   Publish(batch_count);
-  VECTRON_RETURN_IF_ERROR(updater_->failure());
+  VECTRON_RETURN_IF_ERROR(renumbered_count.status());
+  if (*renumbered_count > 0) {
+    CoverageMark("ivf_member_renumbered");
+    MutexLock lock(mutex_);
+    dead_count_ -= std::min<uint64_t>(dead_count_, *renumbered_count);
+  }
   if (!updater_->IsBufferFull()) return OkStatus();
   // On a full disk, reads go on from memory for as long as there is any.
   const MemoryGovernor* const memory = context_->memory;

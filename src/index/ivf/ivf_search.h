@@ -17,6 +17,8 @@ namespace vectron::index {
 struct IvfBatch {
   std::vector<Number> numbers;
   std::vector<float> values;
+  // For each point that kept its vector in a write, the number that it had before, and its new one.
+  std::vector<std::pair<Number, Number>> renumbered = {};
 };
 
 // An IVF index at one moment. Immutable.

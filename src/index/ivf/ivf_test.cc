@@ -50,12 +50,16 @@ class IvfTest : public ::testing::Test {
     updater_ = IvfUpdater::Open(options_, {}).value();
   }
 
+  StatusOr<size_t> InsertBatch(IvfBatch batch) {
+    return updater_->Insert({{std::make_shared<const IvfBatch>(std::move(batch))}}, live_);
+  }
+
   void Insert(const Vectors& vectors) {
     for (const std::vector<float>& vector : vectors) {
       const Number number = live_.end();
       source_->vectors[number] = vector;
       live_ = live_.After(number + 1, {});
-      ASSERT_EQ(updater_->Insert({{number}, vector}, live_), OkStatus());
+      ASSERT_EQ(InsertBatch({{number}, vector}).status(), OkStatus());
       if (!updater_->IsBufferFull()) continue;
       Checkpoint();
       Clean(Cleanup::kFiles);
@@ -70,6 +74,26 @@ class IvfTest : public ::testing::Test {
       return dead.Contains(entry.first);
     });
     live_ = live_.After(live_.end(), dead);
+  }
+
+  // Gives points new numbers, as an edit of their payloads does. Returns how many of them kept
+  // their places in the lists.
+  template <typename Predicate>
+  size_t Edit(const Predicate& should_edit) {
+    IvfBatch batch;
+    NumberSet dead;
+    Number next = live_.end();
+    for (const auto& [number, vector] : std::map(source_->vectors)) {
+      if (!should_edit(number)) continue;
+      batch.numbers.push_back(next);
+      batch.values.insert(batch.values.end(), vector.begin(), vector.end());
+      batch.renumbered.emplace_back(number, next);
+      source_->vectors[next++] = vector;
+      source_->vectors.erase(number);
+      dead.Add(number);
+    }
+    live_ = live_.After(next, dead);
+    return InsertBatch(std::move(batch)).value();
   }
 
   void Clean(Cleanup cleanup) {
@@ -289,6 +313,7 @@ TEST_F(IvfTest, EveryCheckpointLoadsAsItWasWritten) {
         testing::ClusteredVectors(1 + random.Below(round % 8 ? 30 : 600), 24, round);
     Insert(vectors);
     Delete([&](Number) { return random.Below(round % 13 == 12 ? 2 : 50) == 0; });
+    if (round % 3 > 0) Edit([&](Number) { return random.Below(20) == 0; });
     Clean(static_cast<Cleanup>(random.Below(2) == 0 ? 0 : random.Below(5)));
     Checkpoint();
     const std::vector<Hit> hits = Search(vectors[0], {.ef = 16});
@@ -301,6 +326,27 @@ TEST_F(IvfTest, EveryCheckpointLoadsAsItWasWritten) {
     EXPECT_EQ(loaded->totals().chunk_count, tree->totals().chunk_count);
     EXPECT_EQ(Search(vectors[0], {.ef = 16}), hits);
   }
+}
+
+TEST_F(IvfTest, PayloadEditWritesNoCodes) {
+  Create(Metric::kL2, 32);
+  Vectors vectors = testing::ClusteredVectors(3'050, 32, 1);
+  const Vectors queries = TakeQueries(&vectors);
+  Insert(vectors);
+  // The first vectors came when there was only one list, so they are inserted again.
+  EXPECT_GE(Edit([](Number) { return true; }), 2'900);
+  Clean(Cleanup::kAllDead);
+  Checkpoint();
+  const size_t file_count = saved_.size();
+  for (int round = 0; round < 3; ++round) {
+    EXPECT_EQ(Edit([](Number) { return true; }), 3'000);
+    Checkpoint();
+    EXPECT_EQ(updater_->files().back()->code_bytes, 0);
+    EXPECT_EQ(saved_.size(), file_count + 1);
+  }
+  updater_ = IvfUpdater::Open(options_, saved_).value();
+  ExpectHasExactlyLiveNumbers();
+  EXPECT_GE(Recall(queries, 64), 0.98);
 }
 
 TEST_F(IvfTest, FilesHoldLittleGarbageAndNoneAfterErasure) {
@@ -376,7 +422,7 @@ TEST_F(IvfTest, FailedReadIsNotCheckpointed) {
   Create(Metric::kL2, 8);
   Insert(testing::ClusteredVectors(48, 8, 1));
   source_->error = Corruption("a test");
-  EXPECT_EQ(updater_->Insert({{49}, std::vector<float>(8)}, live_), source_->error);
+  EXPECT_EQ(InsertBatch({{49}, std::vector<float>(8)}).status(), source_->error);
   EXPECT_EQ(updater_->Checkpoint().status(), source_->error);
 }
 

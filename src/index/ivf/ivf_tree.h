@@ -55,6 +55,7 @@ struct IvfFile {
   IndexFilePtr file;
   uint64_t code_bytes = 0;  // Of all its chunks, whether they are still in use or not.
   uint64_t size_bytes = 0;
+  uint64_t member_list_bytes = 0;  // Of the lists that IvfNode::member_file refers to, likewise.
   const uint64_t cache_owner = PageCache::NewOwner();
   mutable std::atomic<bool> is_damaged{false};
 };
@@ -72,12 +73,18 @@ struct IvfChunk {
 struct IvfNode {
   uint32_t level = 0;  // 0 for a list.
   float radius = 0;    // About the distance of the farthest row below it from its centroid.
-  // The centroid is the mean of the *founders*: this many first members, and some that are gone.
-  uint32_t founder_count = 0;
-  uint32_t lost_founder_count = 0;
+  // The centroid is the mean of the *original* members, which the node had when it was created.
+  // The first `original_count` members are original ones, and the others have been removed.
+  uint32_t original_count = 0;
+  uint32_t lost_original_count = 0;
   std::shared_ptr<const Centroid> centroid;
   std::vector<IvfMember> members;
   std::vector<IvfChunk> chunks;  // A group has one, which stays in memory.
+  // When saved members get new numbers, their codes stay where they are, and a later file lists
+  // the members again. These are that file, if there is one, and the length of its list.
+  IvfFilePtr member_file;
+  uint32_t member_file_count = 0;
+  bool has_unsaved_numbers = false;
 };
 
 // An inverted file (IVF) index. Each vector is a member of two *lists*, which have its code. Lists

@@ -20,6 +20,8 @@ constexpr size_t kUnmergedChunksMax = 3;
 constexpr size_t kDeadDivisor = 8;
 // A search opens each file that it reads from, so there should not be many.
 constexpr size_t kFileCountTarget = 64;
+// Looking through the members of this many vectors takes about as long as inserting one.
+constexpr uint64_t kScannedVectorsPerInsertion = 10'000;
 
 }  // namespace
 
@@ -36,13 +38,26 @@ IvfUpdater::IvfUpdater(Options options, IvfTree tree, std::vector<IvfFilePtr> fi
       writer_(std::move(tree), options_.source),
       files_(std::move(files)) {}
 
-Status IvfUpdater::Insert(const IvfBatch& batch, const LiveNumbers& live) {
-  for (size_t i = 0; i < batch.numbers.size() && failure_.ok(); ++i) {
-    if (IsKnownDead(live, batch.numbers[i])) continue;
-    failure_ =
-        writer_.Insert(batch.numbers[i], &batch.values[i * tree().space().dimension()], live);
+StatusOr<size_t> IvfUpdater::Insert(std::span<const std::shared_ptr<const IvfBatch>> batches,
+                                    const LiveNumbers& live) {
+  VECTRON_RETURN_IF_ERROR(failure_);
+  absl::flat_hash_map<Number, Number> next;
+  for (const std::shared_ptr<const IvfBatch>& batch : batches) {
+    for (const auto& [previous, number] : batch->renumbered) {
+      if (IsKnownDead(live, previous)) next[previous] = number;
+    }
   }
-  return failure_;
+  const bool pays = next.size() * kScannedVectorsPerInsertion > tree().totals().vector_count;
+  const NumberSet renumbered = pays ? writer_.Renumber(next) : NumberSet();
+  for (const std::shared_ptr<const IvfBatch>& batch : batches) {
+    for (size_t i = 0; i < batch->numbers.size(); ++i) {
+      const Number number = batch->numbers[i];
+      if (IsKnownDead(live, number) || renumbered.Contains(number)) continue;
+      failure_ = writer_.Insert(number, &batch->values[i * tree().space().dimension()], live);
+      VECTRON_RETURN_IF_ERROR(failure_);
+    }
+  }
+  return renumbered.size();
 }
 
 uint64_t IvfUpdater::BufferBytes() const {
@@ -53,7 +68,8 @@ bool IvfUpdater::IsBufferFull() const { return tree().totals().unsaved_bytes >= 
 
 Status IvfUpdater::Write(std::vector<IvfNodeId> ids) {
   std::erase_if(ids, [this](IvfNodeId id) {
-    return tree().Find(id) == nullptr || tree().node(id).chunks.back().file != nullptr;
+    const IvfNode* const node = tree().Find(id);
+    return node == nullptr || (node->chunks.back().file != nullptr && !node->has_unsaved_numbers);
   });
   VECTRON_ASSIGN_OR_RETURN(IndexFilePtr file, options_.new_file());
   VECTRON_ASSIGN_OR_RETURN(IvfFilePtr written,
@@ -78,15 +94,18 @@ StatusOr<std::vector<IvfFilePtr>> IvfUpdater::Checkpoint() {
 }
 
 std::vector<std::optional<uint64_t>> IvfUpdater::MeasureFiles() const {
-  absl::flat_hash_map<const IvfFile*, uint64_t> counts;
+  absl::flat_hash_map<const IvfFile*, uint64_t> bytes;
   for (IvfNodeId id = 0; id < tree().id_end(); ++id) {
     if (tree().Find(id) == nullptr) continue;
-    for (const IvfChunk& chunk : tree().node(id).chunks) counts[chunk.file.get()] += chunk.count;
+    const IvfNode& node = tree().node(id);
+    for (const IvfChunk& chunk : node.chunks)
+      bytes[chunk.file.get()] += chunk.count * BytesPerCode(tree().space());
+    bytes[node.member_file.get()] += node.member_file_count * sizeof(IvfMember);
   }
   std::vector<std::optional<uint64_t>> used(files_.size());
   for (size_t i = 0; i < files_.size(); ++i) {
-    if (const auto found = counts.find(files_[i].get()); found != counts.end())
-      used[i] = found->second * BytesPerCode(tree().space());
+    if (const auto found = bytes.find(files_[i].get()); found != bytes.end())
+      used[i] = found->second;
   }
   return used;
 }
@@ -101,8 +120,8 @@ void IvfUpdater::PlanCleanup(Cleanup cleanup, const LiveNumbers& live) {
   for (size_t i = 0; i < files_.size(); ++i) {
     const IvfFile& file = *files_[i];
     if (!used[i].has_value()) continue;
-    const bool is_wasteful =
-        *used[i] < (cleanup == Cleanup::kAllGarbage ? file.code_bytes : file.code_bytes / 3);
+    const uint64_t bytes = file.code_bytes + file.member_list_bytes;
+    const bool is_wasteful = *used[i] < (cleanup == Cleanup::kAllGarbage ? bytes : bytes / 3);
     if (is_wasteful || file.is_damaged) {
       evacuated_.insert(file.cache_owner);
     } else {
@@ -122,6 +141,7 @@ std::optional<size_t> IvfUpdater::FirstChunkToRewrite(const IvfNode& node,
                                                       const LiveNumbers& live) const {
   if (MustRecenter(node, live) || (cleanup_ == Cleanup::kAllChunks && node.chunks.size() > 1))
     return 0;
+  if (node.member_file != nullptr && evacuated_.contains(node.member_file->cache_owner)) return 0;
   if (node.level == 0 && cleanup_ != Cleanup::kFiles && cleanup_ != Cleanup::kAllGarbage) {
     size_t dead_count = 0;
     for (const IvfMember member : node.members) dead_count += IsKnownDead(live, member.number());

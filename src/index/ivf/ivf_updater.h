@@ -46,8 +46,10 @@ class IvfUpdater {
   // An error of the source, which has left the tree half changed.
   const Status& failure() const { return failure_; }
 
-  // See IvfWriter for `live`.
-  Status Insert(const IvfBatch& batch, const LiveNumbers& live);
+  // Inserts the vectors of consecutive batches. Returns how many of them only took the place of
+  // their point's previous number, which is much cheaper. See IvfWriter for `live`.
+  StatusOr<size_t> Insert(std::span<const std::shared_ptr<const IvfBatch>> batches,
+                          const LiveNumbers& live);
   bool IsBufferFull() const;
   // Returns the files that hold the tree as it is now, oldest first.
   StatusOr<std::vector<IvfFilePtr>> Checkpoint();
@@ -64,10 +66,10 @@ class IvfUpdater {
 
   const IvfTree& tree() const { return writer_.tree(); }
   uint64_t BufferBytes() const;
-  // Returns the bytes in use of each of `files_`, or nullopt if it has no chunk in use.
+  // Returns the bytes in use of each of `files_`, or nullopt if nothing in it is in use.
   std::vector<std::optional<uint64_t>> MeasureFiles() const;
   bool MustRecenter(const IvfNode& node, const LiveNumbers& live) const {
-    return cleanup_ == Cleanup::kAllDead && CountLostFounders(node, live) > 0;
+    return cleanup_ == Cleanup::kAllDead && CountLostOriginals(node, live) > 0;
   }
   std::optional<size_t> FirstChunkToRewrite(const IvfNode& node, const LiveNumbers& live) const;
   Status Write(std::vector<IvfNodeId> ids);

@@ -30,9 +30,9 @@ size_t PositionOf(const IvfNode& node, Number number) {
 
 }  // namespace
 
-size_t CountLostFounders(const IvfNode& node, const LiveNumbers& live) {
-  size_t count = node.lost_founder_count;
-  for (size_t i = 0; node.level == 0 && i < node.founder_count && i < node.members.size(); ++i)
+size_t CountLostOriginals(const IvfNode& node, const LiveNumbers& live) {
+  size_t count = node.lost_original_count;
+  for (size_t i = 0; node.level == 0 && i < node.original_count && i < node.members.size(); ++i)
     count += IsKnownDead(live, node.members[i].number()) ? 1 : 0;
   return count;
 }
@@ -63,6 +63,36 @@ Status IvfWriter::Insert(Number number, const float* vector, const LiveNumbers& 
            {IvfMember(number, /*is_spilled=*/true), row.data()});
   }
   return SplitFullNodes(live);
+}
+
+NumberSet IvfWriter::Renumber(const absl::flat_hash_map<Number, Number>& next) {
+  absl::flat_hash_map<Number, int> list_counts;
+  std::vector<IvfNodeId> ids;
+  for (IvfNodeId id = 0; id < tree_.id_end(); ++id) {
+    const IvfNode* const node = tree_.Find(id);
+    if (node == nullptr || node->level > 0) continue;
+    for (const IvfMember member : node->members) {
+      if (!next.contains(member.number())) continue;
+      ++list_counts[member.number()];
+      if (ids.empty() || ids.back() != id) ids.push_back(id);
+    }
+  }
+  NumberSet renumbered;
+  for (const IvfNodeId id : ids) {
+    tree_.Change(id, [&](IvfNode& node) {
+      for (IvfMember& member : node.members) {
+        Number number = member.number();
+        const auto found = list_counts.find(number);
+        if (found == list_counts.end() || found->second != 2) continue;
+        while (next.contains(number)) number = next.at(number);
+        VECTRON_CHECK(number <= IvfMember::kNumberMax);
+        member = IvfMember(number, member.is_spilled());
+        renumbered.Add(number);
+        node.has_unsaved_numbers = true;
+      }
+    });
+  }
+  return renumbered;
 }
 
 // A query misses the first list if it points along the residual. So the second is a near one whose
@@ -164,9 +194,9 @@ void IvfWriter::Remove(IvfNodeId id) {
   if (tree_.node(group).members.size() == 1) return Remove(group);
   tree_.Change(group, [&](IvfNode& node) {
     const size_t position = PositionOf(node, id);
-    if (position < node.founder_count) {
-      --node.founder_count;
-      ++node.lost_founder_count;
+    if (position < node.original_count) {
+      --node.original_count;
+      ++node.lost_original_count;
     }
     const IvfChunk old = node.chunks[0];
     node.chunks[0] = {
@@ -233,7 +263,7 @@ Status IvfWriter::Recluster(IvfNodeId id, bool may_reassign, const LiveNumbers& 
     const std::span<Entry> all = entries;
     const size_t cut = all.size() > size_max_ / 4 * 3 ? Bisect(all) : 0;
     for (const std::span<Entry> part : {all.first(cut), all.subspan(cut)}) {
-      if (!part.empty()) Found(id, part, may_reassign ? &reassigned : nullptr);
+      if (!part.empty()) AddNode(id, part, may_reassign ? &reassigned : nullptr);
     }
     Remove(id);
   }
@@ -291,8 +321,8 @@ size_t IvfWriter::Bisect(std::span<Entry> entries) const {
   return cut;
 }
 
-void IvfWriter::Found(IvfNodeId old, std::span<const Entry> entries,
-                      std::vector<Entry>* reassigned) {
+void IvfWriter::AddNode(IvfNodeId old, std::span<const Entry> entries,
+                        std::vector<Entry>* reassigned) {
   const std::vector<float> mean = MeanOf(entries);
   // Returns the distance of each entry from a centroid, in the order in which insertions see them.
   std::vector<float> difference(mean.size());
@@ -312,20 +342,20 @@ void IvfWriter::Found(IvfNodeId old, std::span<const Entry> entries,
 
   IvfNode node;
   node.level = tree_.node(old).level;
-  std::vector<Entry> founders;
+  std::vector<Entry> originals;
   std::vector<const float*> rows;
   for (size_t i = 0; i < entries.size(); ++i) {
     // The nearest one stays, so that the node is not empty.
     const bool moves = reassigned != nullptr && !entries[i].member.is_spilled() &&
                        after[i] > std::max(before[i], sorted[0]);
-    (moves ? *reassigned : founders).push_back(entries[i]);
+    (moves ? *reassigned : originals).push_back(entries[i]);
     if (moves) continue;
     node.members.push_back(entries[i].member);
     rows.push_back(entries[i].row);
   }
-  node.centroid = std::make_shared<Centroid>(MeanOf(founders), sorted[sorted.size() / 4]);
+  node.centroid = std::make_shared<Centroid>(MeanOf(originals), sorted[sorted.size() / 4]);
   node.members.shrink_to_fit();
-  node.founder_count = static_cast<uint32_t>(rows.size());
+  node.original_count = static_cast<uint32_t>(rows.size());
   node.chunks = {{rows.size(), EncodeRows(space_, *node.centroid, rows)}};
   for (size_t i = 0; i < rows.size(); ++i) {
     const float below = node.level > 0 ? tree_.node(node.members[i].node()).radius : 0;
@@ -334,12 +364,12 @@ void IvfWriter::Found(IvfNodeId old, std::span<const Entry> entries,
   }
 
   const IvfNodeId id = Allocate(std::move(node));
-  const IvfNode& founded = tree_.node(id);
-  for (const IvfMember member : founded.members) {
-    if (founded.level > 0) groups_[member.node()] = id;
+  const IvfNode& added = tree_.node(id);
+  for (const IvfMember member : added.members) {
+    if (added.level > 0) groups_[member.node()] = id;
   }
-  if (founded.members.size() > size_max_) full_ids_.push_back(id);
-  AppendToNearest(founded.level + 1, {IvfMember(id), RowOf(id).data()});
+  if (added.members.size() > size_max_) full_ids_.push_back(id);
+  AppendToNearest(added.level + 1, {IvfMember(id), RowOf(id).data()});
 }
 
 Status IvfWriter::Recenter(IvfNodeId id, const LiveNumbers& live) {
@@ -357,7 +387,7 @@ Status IvfWriter::Consolidate(IvfNodeId id, size_t first_chunk, const LiveNumber
   for (const IvfMember member : old.members) live_count += !IsKnownDead(live, member.number());
   if (live_count < old.members.size() &&
       (live_count <= size_max_ / kSmallListDivisor ||
-       2 * CountLostFounders(old, live) > old.founder_count + old.lost_founder_count)) {
+       2 * CountLostOriginals(old, live) > old.original_count + old.lost_original_count)) {
     return Recenter(id, live);
   }
 
@@ -373,9 +403,9 @@ Status IvfWriter::Consolidate(IvfNodeId id, size_t first_chunk, const LiveNumber
       for (size_t i = 0; i < old.chunks[refs[r].chunk].count; ++i) {
         const IvfMember member = old.members[refs[r].first_member + i];
         if (IsKnownDead(live, member.number())) {
-          const uint32_t lost = refs[r].first_member + i < old.founder_count ? 1 : 0;
-          node.founder_count -= lost;
-          node.lost_founder_count += lost;
+          const uint32_t lost = refs[r].first_member + i < old.original_count ? 1 : 0;
+          node.original_count -= lost;
+          node.lost_original_count += lost;
           continue;
         }
         node.members.push_back(member);
@@ -385,6 +415,7 @@ Status IvfWriter::Consolidate(IvfNodeId id, size_t first_chunk, const LiveNumber
       }
     }
     node.chunks.resize(first_chunk);
+    if (first_chunk == 0) node.member_file = nullptr;
     node.chunks.push_back({node.members.size() - refs[0].first_member, JoinCodes(space_, ranges)});
     node.members.shrink_to_fit();
     node.chunks.shrink_to_fit();

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <absl/container/flat_hash_map.h>
+
 #include <cstddef>
 #include <memory>
 #include <span>
@@ -28,6 +30,10 @@ class IvfWriter {
   // In these methods, `live` may be out of date. Only the numbers that it knows as dead are
   // dropped.
   Status Insert(Number number, const float* vector, const LiveNumbers& live);
+  // Gives members new numbers in place, in one pass over all lists. `next` maps a number to the one
+  // that replaces it, which may be replaced in turn. A vector that is no longer in both of its
+  // lists is left alone. Returns the new numbers that are now members.
+  NumberSet Renumber(const absl::flat_hash_map<Number, Number>& next);
   // Replaces the chunks of a node from `first_chunk` on by one, without their dead members. If that
   // leaves few members, or few of those that made the centroid, clusters the rest again.
   Status Consolidate(IvfNodeId id, size_t first_chunk, const LiveNumbers& live);
@@ -63,7 +69,7 @@ class IvfWriter {
   std::vector<float> MeanOf(std::span<const Entry> entries) const;
   // Adds a node for `entries` to the tree. If `reassigned` is not null, moves those there instead
   // that are farther from the new centroid than from that of the node `old`.
-  void Found(IvfNodeId old, std::span<const Entry> entries, std::vector<Entry>* reassigned);
+  void AddNode(IvfNodeId old, std::span<const Entry> entries, std::vector<Entry>* reassigned);
 
   IvfTree tree_;
   const IvfSpace& space_;
@@ -78,7 +84,7 @@ inline bool IsKnownDead(const LiveNumbers& live, Number number) {
   return number < live.end() && !live.Contains(number);
 }
 
-// Includes those that are dead, but still members.
-size_t CountLostFounders(const IvfNode& node, const LiveNumbers& live);
+// Counts the original members of a node that have been removed, or are dead.
+size_t CountLostOriginals(const IvfNode& node, const LiveNumbers& live);
 
 }  // namespace vectron::index
