@@ -2,6 +2,8 @@
 
 #include <atomic>
 
+#include "base/process_memory.h"
+
 namespace vectron::index {
 namespace {
 

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "index/common/components.h"
+#include "index/common/index_file.h"
 
 namespace vectron::index {
 namespace {

@@ -10,6 +10,7 @@
 #include "base/budget.h"
 #include "base/check.h"
 #include "base/interruptible_sort.h"
+#include "base/process_memory.h"
 #include "index/common/components.h"
 #include "index/common/hit_order.h"
 #include "index/common/search_trace.h"
