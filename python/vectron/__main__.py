@@ -15,6 +15,7 @@ _COMMANDS = {
     "import": ("vectron.data.cli", "Load files or a folder of documents into a collection"),
     "search": ("vectron.data.cli", "Search a collection by text"),
     "mcp": ("vectron.data.cli", "Offer search over the Model Context Protocol"),
+    "duplicates": ("vectron.data.cli", "List the groups of nearly equal vectors"),
     "export": ("vectron.data.cli", "Write a collection to a directory"),
     "migrate": ("vectron.data.cli", "Copy collections from Qdrant"),
     "serve-embeddings": ("vectron.embedding_server", "Serve local embedding and reranking models"),

@@ -15,7 +15,7 @@ import msgspec
 from numpy.typing import ArrayLike
 
 from vectron.data import collection as stored
-from vectron.data import frame, points, text
+from vectron.data import duplicates, frame, points, text
 from vectron.data.client import GrpcClient
 from vectron.data.errors import TransferError
 from vectron.data.rest import QdrantClientRest, Retrier, collection_path
@@ -246,6 +246,31 @@ class Collection:
             for start in range(0, len(ids), _BATCH_SIZE):
                 self._post("delete", {"points": ids[start : start + _BATCH_SIZE]})
 
+    def duplicates(
+        self,
+        threshold: float,
+        *,
+        where: Mapping[str, Any] | None = None,
+        filter: "Filter | Convertible | None" = None,
+        using: str | None = None,
+    ) -> list[list[Id]]:
+        """Returns the ids in each group of near-duplicates, the largest group first.
+
+        Two points are in one group if a chain of near pairs links them. No pair is missed. The
+        vectors are read into a temporary file and compared in this process, in a time that grows
+        with the square of their number. A terminal shows the progress.
+
+        Args:
+            threshold: The lowest similarity of a near pair, such as 0.95. For the Euclidean and
+                Manhattan distances, it is the largest distance.
+            where, filter: As in `search`.
+            using: The dense vector field, if there are several.
+        """
+        rest = QdrantClientRest(self._client, Retrier(_WRITE_RETRY_S))
+        return duplicates.find_in_collection(
+            rest, self.name, threshold, using, _combined(where, filter), self._tenant
+        )
+
     def _post(self, route, body):
         path = f"{collection_path(self.name)}/points/{route}"
         return self._rest.call("POST", path, body | {"shard_key": self._tenant})
@@ -366,3 +391,4 @@ class AsyncCollection:
     get = _in_thread(Collection.get)
     count = _in_thread(Collection.count)
     delete = _in_thread(Collection.delete)
+    duplicates = _in_thread(Collection.duplicates)

@@ -1,4 +1,4 @@
-"""The command line of `vectron import`, `export`, `migrate`, `search` and `mcp`.
+"""The command line of `vectron import`, `export`, `migrate`, `search`, `mcp` and `duplicates`.
 
 This module imports only the standard library, so that help and usage errors appear at once.
 """
@@ -313,6 +313,24 @@ def _parser():
         commands, "mcp", "Offer search over the Model Context Protocol, on stdin and stdout"
     )
     command.add_argument("collections", metavar="COLLECTION", nargs="*", help="default: all")
+
+    command, _ = _add_command(
+        commands, "duplicates", "List the groups of nearly equal vectors", retry_s=300
+    )
+    command.set_defaults(grpc=None)
+    add = command.add_argument
+    add("collection")
+    add(
+        "--threshold",
+        metavar="X",
+        type=float,
+        required=True,
+        help="lowest similarity that links two points, such as 0.95; for Euclid and Manhattan, the "
+        "largest distance",
+    )
+    add("--using", metavar="NAME", help="vector field (default: the only dense one)")
+    add("--tenant", metavar="NAME", help="look in this tenant")
+    add("--filter", metavar="JSON", type=_json_object, help="look only at the points that match")
     return parser
 
 
@@ -328,7 +346,7 @@ def main(argv=None):
         hint = f" {_EXTRAS[package]}: pip install {package}" if package in _EXTRAS else ""
         message = f"the Python module {error.name} is not installed.{hint}"
     except KeyboardInterrupt:
-        if args.command not in ("search", "mcp"):
+        if args.command not in ("search", "mcp", "duplicates"):
             message = "interrupted. Repeat the command to resume."
             print(f"vectron {args.command}: {message}", file=sys.stderr)
         return 130

@@ -10,7 +10,7 @@ import sqlite3
 
 import msgspec
 
-from vectron.data import export, files, folder, qdrant, search_output
+from vectron.data import duplicates, export, files, folder, qdrant, search_output
 from vectron.data.client import GrpcClient
 from vectron.data.collection import METRICS, Collection, without_nulls
 from vectron.data.documents import Cause, listing
@@ -371,12 +371,25 @@ def _mcp(args, target):
     mcp_server.serve(target.rest, args.collections, _search_options(args))
 
 
+def _duplicates(args, target):
+    try:
+        groups = duplicates.find_in_collection(
+            target.rest, args.collection, args.threshold, args.using, args.filter, args.tenant
+        )
+    except ValueError as error:
+        raise TransferError(str(error)) from None
+    for ids in groups:
+        print(json.dumps(ids))
+    print_status(f"{len(groups)} groups with {sum(map(len, groups))} points")
+
+
 _COMMANDS = {
     "import": _import,
     "export": _export,
     "migrate": _migrate,
     "search": _search,
     "mcp": _mcp,
+    "duplicates": _duplicates,
 }
 
 
