@@ -25,8 +25,7 @@ class NodeSelector {
   // How much memory a node must have for a new replica.
   enum class Room : uint8_t {
     // Enough after it has reclaimed what it can, and with the replica's smallest indexes. This is
-    // for
-    // replicas that must be placed, such as the replacement of a lost one.
+    // for replicas that must be placed, such as the replacement of a lost one.
     kMinimum,
     // Enough without slowing anything down. This is for changes that are only improvements.
     kSpare,

@@ -32,6 +32,7 @@ class ReshardingPlannerTest : public ::testing::Test {
     report.stats.unindexed_vector_count = unindexed_count_;
     report.stats.index_bytes =
         static_cast<uint64_t>(shard.range.Fraction() * static_cast<double>(data_bytes_));
+    report.stats.shrinkable_index_bytes = can_shrink_ ? report.stats.index_bytes / 10 * 9 : 0;
     report.fence_version = collection().fence_version();
     report.is_warm = true;
     if (collection().IsTarget(shard.id)) {
@@ -51,6 +52,7 @@ class ReshardingPlannerTest : public ::testing::Test {
       for (uint64_t node = 1; node <= capacities_.size(); ++node) {
         cluster::HeartbeatRequest heartbeat{NodeId(node), catalog_.map_version, {}};
         heartbeat.resources = {capacities_[node - 1], other_bytes_, 1'000 * kGiB};
+        heartbeat.resources.memory_reclaimable_bytes = can_shrink_ ? other_bytes_ : 0;
         for (const cluster::ShardInfo* shard : collection().AllShards()) {
           if (shard->replicas[0].node != heartbeat.node) continue;
           heartbeat.replicas.push_back(ReportOf(*shard, shard->replicas[0].replica));
@@ -77,6 +79,7 @@ class ReshardingPlannerTest : public ::testing::Test {
   std::vector<uint64_t> capacities_;
   uint64_t data_bytes_ = 0;
   uint64_t other_bytes_ = 0;  // What else each node has in memory.
+  bool can_shrink_ = false;   // Whether that is idle, and the data has a smaller kind of index.
   uint64_t unindexed_count_ = 0;
   uint64_t target_unindexed_count_ = 0;
 };
@@ -107,6 +110,18 @@ TEST_F(ReshardingPlannerTest, SplitWaitsForRoomAndSaysSo) {
   data_bytes_ = 5 * kGiB;
   EXPECT_EQ(Settle(), 1u);
   EXPECT_THAT(CurrentPlan().reshardings.at(0).blocked_reason(), HasSubstr("no room"));
+}
+
+TEST_F(ReshardingPlannerTest, OnlyARequestedSplitTakesMemoryThatMustBeReclaimed) {
+  Create({8 * kGiB});
+  data_bytes_ = 4 * kGiB;
+  other_bytes_ = 3 * kGiB / 2;
+  can_shrink_ = true;
+  EXPECT_THAT(CurrentPlan().update.begun(), ::testing::IsEmpty());
+  Apply(commands::RequestShardCount("a", 2));
+  EXPECT_EQ(CurrentPlan().update.begun_size(), 1);
+  can_shrink_ = false;
+  EXPECT_THAT(CurrentPlan().update.begun(), ::testing::IsEmpty());
 }
 
 TEST_F(ReshardingPlannerTest, SingleWorkerSplitsOnlyAfterALoad) {

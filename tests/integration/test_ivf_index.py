@@ -222,6 +222,7 @@ def test_graph_that_no_longer_fits_is_replaced_at_startup(make_server, grpc_api)
     server.start(timeout_s=300)
     wait_for_index(server, "ivf", "exceeds_memory")
     assert recall(server, rows, make_rows(20, 2_048, 2)) >= 0.95
+    assert server.memory_bytes("VmHWM") - server.memory_bytes("RssFile") < 128 * MIB
 
 
 @pytest.mark.parametrize("kind", ["hnsw", "ivf"])

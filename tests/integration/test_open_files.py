@@ -1,5 +1,6 @@
-"""Under a low open-file limit, the server warns, rejects excess collections and never hangs."""
+"""Under a low open-file limit, the server warns, and closes idle collections."""
 
+import contextlib
 import os
 import pathlib
 import socket
@@ -30,48 +31,28 @@ def open_file_count(server):
     return len(os.listdir(f"/proc/{server.pid}/fd"))
 
 
-def test_collections_are_rejected_before_file_descriptors_run_out(make_limited_server):
+def test_more_collections_than_fit_into_the_limit_take_turns(make_limited_server):
     server = make_limited_server(256).start()
     assert "256 files open" in server.log()
-    rejected = None
-    names = []
-    for i in range(100):
-        code, body = server.http("PUT", f"/collections/k{i}", COLLECTION, timeout_s=20)
-        if code != 200:
-            rejected = code, body
-            break
-        names.append(f"k{i}")
-    assert rejected is not None and rejected[0] == 507, rejected
-    assert rejected[1]["status"]["reason"] == "TOO_MANY_SHARDS"
-    assert "files" in rejected[1]["status"]["error"]
-    assert len(names) >= 3
-    for name in names:
-        code, body = server.http(
-            "PUT", f"/collections/{name}/points", {"points": [{"id": 1, "vector": [1.0] * 8}]}
-        )
-        assert code == 200, body
+    # All of their stores together would need more files than that.
+    paths = [f"/collections/k{i}" for i in range(32)]
+    for number, path in enumerate(paths):
+        server.call("PUT", path, COLLECTION)
+        server.call("PUT", f"{path}/points", {"points": [{"id": number, "vector": [1.0] * 8}]})
 
-    # Even with all these collections open, file descriptors are left for client connections.
-    open_sockets = []
-    try:
+    def search_all():
+        for number, path in enumerate(paths):
+            hits = server.call("POST", f"{path}/points/query", {"query": [1.0] * 8})["points"]
+            assert [hit["id"] for hit in hits] == [number]
+
+    search_all()
+    with contextlib.ExitStack() as sockets:
         for _ in range(20):
-            open_sockets.append(
-                socket.create_connection(("127.0.0.1", server.http_port), timeout=5)
-            )
+            sockets.enter_context(socket.create_connection(("127.0.0.1", server.http_port), 5))
+        search_all()
         assert open_file_count(server) < 256
-    finally:
-        for sock in open_sockets:
-            sock.close()
-
-    # Dropping a collection frees capacity for another.
-    assert server.http("DELETE", f"/collections/{names[0]}")[0] == 200
-    code, body = server.http("PUT", "/collections/again", COLLECTION)
-    assert code == 200, body
-    assert server.stop() == 0
-    server.start()
-    for name in names[1:]:
-        code, body = server.http("POST", f"/collections/{name}/points/count", {})
-        assert code == 200 and body["result"]["count"] == 1, body
+    server.restart()
+    search_all()
 
 
 def test_the_soft_limit_is_raised_to_the_hard_one(make_limited_server):
