@@ -121,8 +121,10 @@ BUGS = {
     "serve_after_first_source": [
         Edit("shard/apply/change_feed.cc", "batch.source_count()", "(BUG ? 1 : OLD)"),
     ],
-    "drop_sessions_of_source": [unless_bug("shard/apply/change_feed.cc", "!within.empty()")],
-    "omit_deletes_from_feed": [unless_bug("shard/apply/change_feed.cc", "!delete_.ids.empty()")],
+    "drop_sessions_of_source": [unless_bug("shard/maintenance/feed_reader.cc", "!within.empty()")],
+    "omit_deletes_from_feed": [
+        unless_bug("shard/maintenance/feed_reader.cc", "!delete_.ids.empty()")
+    ],
     "omit_id_sets_from_feed": [
         Edit("shard/apply/change_feed.cc", "    RecordIdSet(index, {name,", "if (!BUG) OLD"),
     ],
