@@ -58,6 +58,8 @@ def test_monitoring_does_not_open_an_unloaded_shard(server):
         body = {"payload": {name: "word"}, "points": list(range(point_count))}
         server.call("POST", f"{path}/points/payload", body)
         server.call("PUT", f"{path}/index?wait=true", {"field_name": name, "field_schema": kind})
+    # A shard with indexing to do is not unloaded. Collection info would also count its fields.
+    wait_until(lambda: server.admin("collections")["collections"][0]["pending_vectors"] == 0)
     server.restart()
     wait_until(lambda: server.metric(UNLOADED) == 2)
     files = store_files(server)
@@ -91,8 +93,11 @@ def test_monitoring_of_tenants_is_not_a_use(make_server):
         manager.result("PUT", f"{path}/points", {"points": points, "shard_key": name})
 
     def metric(name):
-        return float(re.search(rf"(?m)^{name} (\S+)", manager.send("GET", "/metrics")[1])[1])
+        return sum(
+            map(float, re.findall(rf"(?m)^{name} (\S+)", manager.send("GET", "/metrics")[1]))
+        )
 
+    wait_until(lambda: manager.result("GET", path)["status"] == "green")
     server.restart()
     wait_until(lambda: metric(UNLOADED) == 1)
     info = Caller(server, scoped_jwt("r", "shared", tenant="a")).result("GET", path)
