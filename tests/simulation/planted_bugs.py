@@ -169,6 +169,30 @@ BUGS = {
             "if (!BUG) OLD",
         ),
     ],
+    "skip_queued_ivf_vectors": [
+        Edit(
+            "index/ivf/ivf_search.cc",
+            "VECTRON_RETURN_IF_ERROR(CompareBatches());",
+            "if (!BUG) { OLD }",
+        ),
+    ],
+    "drop_members_of_dissolved_list": [
+        Edit("index/ivf/ivf_writer.cc", "reassigned = std::move(entries);", "if (!BUG) OLD"),
+    ],
+    "resume_ivf_after_queued_vectors": [
+        Edit("index/ivf/ivf_index.cc", "state_->batches.empty() ? end_", "BUG || OLD"),
+    ],
+    "trust_outdated_speculation": [
+        unless_bug("worker/request_handler.cc", "*read_index > applied")
+    ],
+    "trust_unconfirmed_speculation": [
+        Edit(
+            "worker/request_handler.cc",
+            "*std::exchange(call->speculation, std::nullopt);",
+            """OLD
+            if (BUG && has_run && !read_index.ok()) return call->responder(std::move(response));""",
+        ),
+    ],
     "fetch_hits_after_batch": [
         Edit("gateway/query/query_executor.h", "options_.views == nullptr", "!BUG && OLD"),
         Edit("gateway/gateway.cc", "!IsEnabled(kPinnedViews,", "BUG || OLD"),
