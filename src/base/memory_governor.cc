@@ -8,6 +8,7 @@
 
 #include "base/coverage_mark.h"
 #include "base/retry_window.h"
+#include "base/test_config.h"
 
 namespace vectron {
 namespace {
@@ -16,7 +17,8 @@ namespace {
 constexpr uint64_t kCacheMarginDivisor = 32;   // Caches are evicted this far above the soft limit.
 constexpr uint64_t kResumeMarginDivisor = 64;  // Writes resume this far below the high watermark.
 constexpr uint64_t kCancelMarginDivisor = 10;  // A shortage is over this far below the soft limit.
-// Slower indexes are not worth a saving below this fraction of the limit.
+// Slower indexes are not worth a saving below this fraction of the limit. The few points of the
+// test configuration could never save that much, so it has no such minimum.
 constexpr uint64_t kSavingDivisor = 64;
 
 constexpr std::chrono::seconds kReclaimPeriod{1};
@@ -214,7 +216,7 @@ MemoryGovernor::IndexBudget MemoryGovernor::MakeIndexBudget(TimePoint now) {
   const uint64_t needed = used + (now < unmet_until_ ? unmet_bytes_ : 0);
   // With half of the spare memory left over, the faster index does not have to give way again soon.
   return {.excess_bytes = Above(needed, soft_limit_bytes()),
-          .saving_bytes_min = limit_bytes_ / kSavingDivisor,
+          .saving_bytes_min = ActiveTestConfig() != nullptr ? 0 : limit_bytes_ / kSavingDivisor,
           .spare_bytes = Above(soft_limit_bytes(), needed + reserved_bytes_) / 2,
           .is_over = needed + limit_bytes_ / kCancelMarginDivisor < soft_limit_bytes(),
           .is_urgent = used >= high_watermark_bytes_ / 2 + critical_bytes_ / 2};

@@ -164,7 +164,8 @@ class Documents:
         frequent = [self.insert, self._count, self._search] * 3 + [self._search_terms, self._index]
         self.operations = (frequent + changes) * 2 + [self.read_all]  # like those of Registers
         self.operations += [self._insert_batch] * cluster.has_small_thresholds
-        self.operations += [self._change_kind] * cluster.starts_upgraded
+        if cluster.starts_upgraded and cluster.focus != "memory":  # There, the nodes choose.
+            self.operations.append(self._change_kind)
 
     def insert(self, node, count=6):
         points = []
@@ -178,17 +179,46 @@ class Documents:
         return self._write(changes, node, "PUT", "points", body)
 
     def read_all(self, node):
-        body = {"limit": len(self._versions) + 100, "with_vector": True}
-        response = self._cluster.request(node, "POST", f"{self.PATH}/points/scroll", body)
-        if response.status != 200:
+        return self._scroll(node, self.PATH) is not None
+
+    def check_restore(self, node, name, replication_factor):
+        """Makes a backup, restores it as `name` and checks that. Returns whether it all worked."""
+        path = f"/collections/{name}"
+        body = {"name": name, "collections": [self.NAME]}
+        backup = self._cluster.request(node, "POST", "/backups?wait=true", body)
+        if backup.status != 200:
             return False
-        found = {point["id"]: point for point in response.body["result"]["points"]}
-        for point_id, states in enumerate(self._possible_states(response)):
+        body = {"collection": self.NAME, "new_name": name}
+        body["replication_factor"] = replication_factor
+        restore = self._cluster.request(node, "POST", f"/backups/{name}/restore?wait=true", body)
+        points = self._scroll(node, path, as_of=backup) if restore.status == 200 else None
+        if points is None:
+            return False
+        query = self._vector()
+        body = {"query": query, "params": dict(self.WIDE), "limit": self.LIMIT}
+        search = self._cluster.request(node, "POST", f"{path}/points/query", body)
+        if search.status != 200:
+            return False
+        hits = [(hit["id"], hit["score"]) for hit in search.body["result"]["points"]]
+        distances = {point["id"]: [math.dist(query, point["vector"][""])] for point in points}
+        if problem := _check_hits(hits, distances, self.LIMIT, is_exact=True):
+            raise Failure(f"the search {body} of a restored copy found {hits}, but {problem}")
+        return True
+
+    def _scroll(self, node, path, as_of=None):
+        """Checks and returns all points, or None. They are from the time of the request `as_of`."""
+        body = {"limit": len(self._versions) + 100, "with_vector": True}
+        response = self._cluster.request(node, "POST", f"{path}/points/scroll", body)
+        if response.status != 200:
+            return None
+        points = response.body["result"]["points"]
+        found = {point["id"]: point for point in points}
+        for point_id, states in enumerate(self._possible_states(as_of or response)):
             if (point := found.pop(point_id, None)) not in states:
                 raise Failure(f"a scroll has point {point_id} as {point}, not as one of {states}")
         if found:
             raise Failure(f"a scroll returned points that nobody wrote: {found}")
-        return True
+        return points
 
     def check_postings(self, node):
         """Checks each payload index and the sparse one. Returns whether `node` has answered."""

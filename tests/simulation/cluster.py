@@ -4,7 +4,7 @@ import collections
 import json
 import signal
 
-from simulation.machine import Machine
+from simulation.machine import MEMORY_USED_BYTES, Machine
 from simulation.network import End, Network
 from simulation.world import SECOND, Failure
 
@@ -27,16 +27,25 @@ class Node(Machine):
         self.arguments = []
         self.exit_log = None  # the output of its last process, if that exited by itself
         self.may_exit = False  # whether a fault is a reason for the server to give up
+        self.memory_limit_bytes = None  # of its latest process
+        self.shortage_percent = None  # during a fault, how much of that limit it uses
+        self._cluster = cluster
         self._binary = cluster.binary
-        self._memory_flag = f"--memory-limit-bytes={cluster.memory_limit_bytes}"
         self._stop_count = 0
         self._log = None
+
+    @property
+    def memory_used_bytes(self):
+        if self.shortage_percent and self.memory_limit_bytes:
+            return self.memory_limit_bytes * self.shortage_percent // 100
+        return self._cluster.memory_used_bytes
 
     def serve(self):
         ports = {"http": HTTP_PORT, "grpc": GRPC_PORT, "internal": INTERNAL_PORT}
         listen = [f"--{name}-listen={self.ip}:{port}" for name, port in ports.items()]
-        fixed = [DATA_DIR_FLAG, "--insecure", self._memory_flag]
         if not self.process and not self._stop_count:
+            self.memory_limit_bytes = self._cluster.next_memory_limit(self)
+            fixed = [DATA_DIR_FLAG, "--insecure", f"--memory-limit-bytes={self.memory_limit_bytes}"]
             self.start([self._binary, "serve", *listen, *fixed, *self.arguments], self._on_exit)
             self._log, self.exit_log = self.process.log, None
 
@@ -91,11 +100,13 @@ class _HttpEnd(End):
 
 
 class Cluster:
+    """`focus` is None, "ivf" (collections ask for IVF indexes) or "memory" (see memory.py)."""
+
     def __init__(
-        self, world, directory, build, planted_bug, node_counts=(3, 3, 3, 3, 4, 5), pins_ivf=False
+        self, world, directory, build, planted_bug, node_counts=(3, 3, 3, 3, 4, 5), focus=None
     ):
         self.world = world
-        self.pins_ivf = pins_ivf
+        self.focus = focus
         self.network = Network(world)
         self.directory = directory
         self.may_lose_data = False  # whether a disk may fail, which excuses internal errors
@@ -104,10 +115,12 @@ class Cluster:
         (directory / "os.so").symlink_to(build / "tests/libsimulated_os.so")
         self.binary = "../vectron"
         # The other runs keep the thresholds of production, and so have long logs to replay.
-        self.has_small_thresholds = world.rng.random() < 0.75 or pins_ivf
+        self.has_small_thresholds = world.rng.random() < 0.75 or bool(focus)
         # With small thresholds and little memory, the shards of the documents split by size.
         is_tight = self.has_small_thresholds and world.rng.random() < 0.6
-        self.memory_limit_bytes = 320 << 20 if is_tight else 4 << 30
+        limit_bytes = 320 << 20 if is_tight else 4 << 30
+        self.next_memory_limit = lambda node: limit_bytes  # asked at each start of a node
+        self.memory_used_bytes = MEMORY_USED_BYTES  # by each node
         self.environment = {
             "LD_PRELOAD": "../os.so",
             "PLANTED_BUG": planted_bug,
@@ -121,7 +134,7 @@ class Cluster:
         peers = ",".join(f"{node.ip}:{INTERNAL_PORT}" for node in self.nodes)
         self._peers_flag = f"--peers={peers}"
         # Only then can settings ask for IVF indexes. The other runs may be upgraded under faults.
-        self.starts_upgraded = world.rng.random() < 0.6 or pins_ivf
+        self.starts_upgraded = world.rng.random() < 0.6 or bool(focus)
         for node in self.nodes:
             node.arguments = [self._peers_flag, *[OLD_RELEASE_FLAG] * (not self.starts_upgraded)]
 
@@ -145,7 +158,7 @@ class Cluster:
         self.world.wait(1)
         begin, end, status, result = self.world.now, _HttpEnd(), None, None
         timeout_s = self.world.rng.choice([1, 1, REQUEST_TIMEOUT_S])
-        timeout = f"?timeout={timeout_s}"
+        timeout = f"{'&' if '?' in path else '?'}timeout={timeout_s}"
         if path.endswith("?wait=true"):
             timeout, timeout_s = "", JOB_TIMEOUT_S
         content = b"" if body is None else json.dumps(body, separators=(",", ":")).encode()

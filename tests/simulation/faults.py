@@ -7,7 +7,6 @@ from collections import defaultdict
 from simulation.clients import Documents, Registers
 from simulation.cluster import OLD_RELEASE_FLAG, Node
 from simulation.disk import SECTOR_BYTES
-from simulation.machine import MEMORY_USED_BYTES
 from simulation.world import MS, SECOND
 
 NODE_COUNT_MAX = 6
@@ -84,10 +83,10 @@ class Faults:
         nodes, percent = self._some_nodes(), self._rng.choice([65, 81, 81, 95, 95])
         for node in nodes:
             self._world.log("fault", f"{node.name} uses {percent}% of its memory")
-            node.memory_used_bytes = self._cluster.memory_limit_bytes * percent // 100
+            node.shortage_percent = percent
         self._world.wait(SECOND + self._duration())  # A node may miss a shorter one.
         for node in nodes:
-            node.memory_used_bytes = MEMORY_USED_BYTES
+            node.shortage_percent = None
 
     def clock_jump(self):
         jump = self._rng.choice([-1, 1]) * 10 ** self._rng.randint(8, 14)

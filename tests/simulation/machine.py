@@ -36,6 +36,8 @@ STARTUP_NOISE = re.compile(
 
 
 class Machine:
+    memory_used_bytes = MEMORY_USED_BYTES
+
     def __init__(self, network, name, directory, environment):
         self.name = name
         self.ip = ipaddress.IPv4Address("10.0.0.1") + len(network.machines)
@@ -46,7 +48,6 @@ class Machine:
         self.disk = Disk(self.world, self.directory / "data")
         self.is_on = True
         self.wall_offset = WALL_OFFSET
-        self.memory_used_bytes = MEMORY_USED_BYTES
         self.tick_phase = self.world.rng.randrange(self.world.tick)
         self.process = None
         self.socket_prefix = f"{directory.name}/{self.ip}"

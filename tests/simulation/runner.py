@@ -15,7 +15,7 @@ import tempfile
 import time
 import traceback
 
-from simulation import clocks, recovery, scenario
+from simulation import clocks, memory, recovery, scenario
 from simulation.cluster import Cluster
 from simulation.world import SECOND, Failure, World
 
@@ -24,8 +24,13 @@ EXIT_RETRY_S = 0.1
 SOURCE = pathlib.Path(__file__).resolve().parents[2] / "src"
 # What a seed runs, by its remainder. Those of the other remainders run scenario.py.
 SEED_PERIOD = 8
-# Those for "ivf" run it too, and create every collection with IVF indexes.
-SCENARIOS = {"clocks": (0, clocks), "ivf": (2, None), "recovery": (4, recovery)}
+# Those for "ivf" and "memory" run it too, with that as the focus of their Cluster.
+SCENARIOS = {
+    "clocks": (0, clocks),
+    "ivf": (2, None),
+    "recovery": (4, recovery),
+    "memory": (6, None),
+}
 DIVERGENCE_LOG = "data differs from the majority's"
 STORE_DAMAGE_LOG = re.compile(r" fault .*shards/shard-(\d+)-r(\d+)/[^/]+/store/")
 
@@ -47,9 +52,10 @@ def seeds_of(name, seeds):
 
 
 def coverage_marks():
-    """Returns the names of the server's coverage marks (src/base/coverage_mark.h)."""
+    """Returns the names of the server's coverage marks (src/base/coverage_mark.h), and ours."""
     texts = (path.read_text() for path in SOURCE.rglob("*") if path.suffix in (".cc", ".h"))
-    return sorted({name for text in texts for name in re.findall(r'CoverageMark\("(\w+)"', text)})
+    names = {name for text in texts for name in re.findall(r'CoverageMark\("(\w+)"', text)}
+    return sorted({*names, *memory.MARKS})
 
 
 def run_seeds(build, seeds, job_count, traces, planted_bug=""):
@@ -122,7 +128,8 @@ def _run_seed(build, scratch, traces, keeps_trace, planted_bug, seed):
             cluster = Cluster(*arguments, module.NODE_COUNTS)
             run = functools.partial(module.run, cluster)
         else:
-            cluster = Cluster(*arguments, pins_ivf=bool(seeds_of("ivf", [seed])))
+            focus = next((name for name in SCENARIOS if seeds_of(name, [seed])), None)
+            cluster = Cluster(*arguments, focus=focus)
             run = functools.partial(scenario.run, cluster, build / "tests/check_history")
         node_count = len(cluster.nodes)
         try:

@@ -1,5 +1,6 @@
 """One run: start a cluster, inject faults under load, end them, and check the outcome."""
 
+from simulation import memory
 from simulation.clients import Documents, IdSets, Metadata, Registers, Stop
 from simulation.faults import SWITCH_LOG, Faults
 from simulation.tenants import Chunks, Expiring
@@ -11,7 +12,9 @@ INITIAL_POINT_COUNT = 400  # of the documents, if the thresholds are small
 
 def run(cluster, check_history):
     """Runs as a task of the cluster's world. Raises Failure if a check fails."""
-    world = cluster.world
+    world, varies_memory = cluster.world, cluster.focus == "memory"
+    if varies_memory:
+        memory.vary_limits(cluster)
     for node in cluster.nodes:
         node.serve()
     registers, documents, id_sets = Registers(cluster), Documents(cluster), IdSets(cluster)
@@ -23,9 +26,8 @@ def run(cluster, check_history):
         _create_collection(cluster, workload)
     world.wait_until("the payload indexes", lambda: documents.declare_indexes(cluster.any_node()))
     if cluster.has_small_thresholds:
-        world.wait_until(
-            "the first points", lambda: documents.insert(cluster.any_node(), INITIAL_POINT_COUNT)
-        )
+        count = memory.INITIAL_POINT_COUNT if varies_memory else INITIAL_POINT_COUNT
+        world.wait_until("the first points", lambda: documents.insert(cluster.any_node(), count))
 
     if has_tenants:
         chunks.replace_across_election()
@@ -72,6 +74,9 @@ def run(cluster, check_history):
         tasks += [world.spawn(run_client, registers, 0) for _ in range(3)]
         tasks.append(world.spawn(run_client, documents, 0.05))
 
+    pressure = memory.MemoryPressure(cluster, documents, stop)
+    if varies_memory:
+        tasks += pressure.start(faults)
     tasks += _start_faults(cluster, faults)
     world.wait(2 * SECOND)
     stop.is_set = True
@@ -79,6 +84,8 @@ def run(cluster, check_history):
     world.log("fault", "all faults have ended")
 
     try:
+        if varies_memory:
+            pressure.end()
         _await_recovery(cluster, workloads, id_sets)
         if has_tenants:
             world.wait_until("points to expire", lambda: expiring.check(cluster.any_node()))
@@ -105,7 +112,7 @@ def _create_collection(cluster, workload):
         **dict(workload.SETTINGS),
     }
     kind = cluster.world.rng.choice(["auto", *["ivf"] * 3 * cluster.starts_upgraded])
-    kind = "ivf" if cluster.pins_ivf else kind
+    kind = {"ivf": "ivf", "memory": "auto"}.get(cluster.focus, kind)
     body["hnsw_config"] = {"kind": kind, **body.get("hnsw_config", {})}
     cluster.world.wait_until(
         f"the creation of {workload.PATH}",

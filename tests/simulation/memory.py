@@ -1,0 +1,116 @@
+"""Runs in which each start of a node draws a new memory limit.
+
+A simulated process has no real memory usage: the simulator tells it what it uses. For most of the
+time in which faults are injected, every node is told the same large amount, as if the data had
+grown. That leaves some nodes plenty of room, and makes others unload shards, replace graphs by IVF
+indexes, or reject writes. A restart can thus turn one kind of node into the other.
+"""
+
+from simulation.clients import Documents
+from simulation.machine import MEMORY_USED_BYTES
+
+GROWN_BYTES = 2 << 30
+# Their graph must be large enough to be worth replacing (TestConfig::large_index_bytes).
+INITIAL_POINT_COUNT = 1_000
+# The percentage of its limit that a node uses. It reclaims from 72 on, and is full at 80.
+ROOMY, TIGHT, FULL = (5, 30), (73, 79), (80, 98)
+# Like the server's coverage marks, but seen through its API.
+MARKS = ["graph_moved_to_ivf", "ivf_moved_to_graph"]
+
+
+def vary_limits(cluster):
+    """Makes the nodes draw their limits from ranges, so that some are beside each threshold."""
+    rng = cluster.world.rng
+
+    def draw(node):
+        if node.memory_limit_bytes is not None:
+            level = rng.choice([ROOMY, TIGHT, TIGHT, FULL])
+        else:  # At first, no node is full, and one is sure to replace its graphs.
+            level = TIGHT if node is cluster.nodes[0] else rng.choice([ROOMY, TIGHT])
+        limit_bytes = int(GROWN_BYTES * 100 / rng.uniform(*level))
+        cluster.world.log("fault", f"{node.name} starts with a limit of {limit_bytes >> 20} MiB")
+        return limit_bytes
+
+    cluster.next_memory_limit = draw
+
+
+class MemoryPressure:
+    """Makes the data grow and shrink, and watches what the nodes do with the documents' indexes."""
+
+    def __init__(self, cluster, documents, stop):
+        self._cluster, self._world = cluster, cluster.world
+        self._documents = documents
+        self._stop = stop
+        self._restorer = None
+        self._kinds = {}  # of the index, as each node last reported it
+
+    def start(self, faults):
+        """Checks a restore on nodes with little memory. Returns tasks that run until the stop."""
+        self._use(GROWN_BYTES)
+        # Few restores complete under faults, so this one comes before them.
+        self._world.wait_until("a restore with little memory", lambda: self._restore(1))
+        if not faults.is_aimed:
+            # A restart draws a new limit, and the others make nodes receive replicas.
+            faults.names += [
+                "shutdown",
+                self._world.rng.choice(["move_replica", "join", "reshard", "long_outage"]),
+            ]
+        self._restorer = self._world.spawn(self._keep_restoring)
+        return [self._world.spawn(task) for task in (self._watch_indexes, self._vary_usage)]
+
+    def end(self):
+        """Frees the memory, and waits until every node has returned to the graph."""
+        self._use(MEMORY_USED_BYTES)
+        # It may have been waiting for nodes with room.
+        self._world.wait_until("the last restore to end", lambda: self._restorer.dead)
+        for node in self._cluster.nodes:
+            self._world.wait_until(
+                f"{node.name} to return to the graph",
+                # Only a shard that is in use is worth a graph.
+                lambda node=node: (
+                    self._documents.check_vectors(node) and self._read_kind(node) == "hnsw"
+                ),
+            )
+
+    def _use(self, used_bytes):
+        self._world.log("fault", f"every node uses {used_bytes >> 20} MiB of memory")
+        self._cluster.memory_used_bytes = used_bytes
+
+    def _vary_usage(self):
+        """Makes indexes change in both directions while the faults last."""
+        while not self._stop.wait(3):
+            self._use(MEMORY_USED_BYTES)
+            self._stop.wait(1)
+            self._use(GROWN_BYTES)
+
+    def _watch_indexes(self):
+        while not self._stop.wait(0.5):
+            self._read_kind(self._cluster.any_node())
+
+    def _read_kind(self, node):
+        response = self._cluster.request(node, "GET", Documents.PATH)
+        if response.status != 200:
+            return None
+        kind = response.body["result"]["vector_indexes"][""]["kind"]
+        if self._kinds.get(node, "hnsw") != kind:
+            self._mark("graph_moved_to_ivf" if kind == "ivf" else "ivf_moved_to_graph")
+        self._kinds[node] = kind
+        return kind
+
+    def _keep_restoring(self):
+        while not self._stop.wait(2):
+            self._restore(self._world.rng.choice([1, 3]))
+
+    def _restore(self, factor):
+        name = f"restored-{self._world.now}"
+        is_restored = self._documents.check_restore(self._cluster.any_node(), name, factor)
+        # A copy with one replica does not survive the loss of a disk.
+        self._world.wait_until(f"the drop of {name}", lambda: self._drop(name))
+        return is_restored
+
+    def _drop(self, name):
+        path = f"/collections/{name}?force=true"
+        return self._cluster.request(self._cluster.any_node(), "DELETE", path).status in (200, 404)
+
+    def _mark(self, name):
+        self._world.log("client", f"coverage mark: {name}")
