@@ -49,7 +49,8 @@ def test_each_function_is_in_the_file_that_is_named_beside_it():
     functions = re.findall(r"`([\w:]+)`\s+\(`(src/\S+)`\)", SECTION)
     assert len(functions) >= len(EXAMPLES)
     for function, path in functions:
-        assert f" {function}(" in (ROOT / path).read_text(encoding="utf-8"), (function, path)
+        source = (ROOT / path).read_text(encoding="utf-8")
+        assert re.search(rf"\b{function}\(", source), (function, path)
 
 
 def test_since_is_the_newest_cluster_version_or_the_next():
