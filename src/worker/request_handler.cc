@@ -258,6 +258,50 @@ bool ShouldSpeculate(const consensus::GroupStatus& group, const cluster::ReadOpt
   return group.leader.has_value() && group.applied == group.last_index;
 }
 
+// Returns whether the read may wait for the disk or for an index. Any read may have to load the
+// shard. A search may also have to wait for an index, and a count collects the shard's statistics.
+// Vectors are the bulk of the store, so reading them is likely to wait for the disk.
+template <typename Request>
+bool MayBlock(const HostedShard& hosted, const Request& request) {
+  const shard::ShardUsage usage = hosted.shard->usage();
+  if (usage.residency != shard::Residency::kLoaded) return true;
+  if constexpr (requires { request.select; }) {
+    if (request.select.vectors) return true;
+  }
+  return std::is_same_v<Request, cluster::SearchRequest>
+             ? !usage.is_warm || !usage.has_vectors_in_memory
+             : std::is_same_v<Request, cluster::CountRequest>;
+}
+
+// Runs a read on a replica that has applied the read index. See RequestHandler::Read for `validate`
+// and `execute`.
+template <typename Response, typename Request, typename Validate, typename Execute>
+StatusOr<Response> ExecuteRead(const HostedShard& hosted, const Request& request,
+                               const Validate& validate, const Execute& execute) {
+  // Check again now that all range and fence changes up to the read index are applied.
+  const shard::AppliedState state = hosted.shard->applied();
+  VECTRON_RETURN_IF_ERROR(
+      shard::CheckRangeVersion(hosted.info.id, state.descriptor, request.route.version));
+  VECTRON_RETURN_IF_ERROR(hosted.CheckOwnsRange(state));
+  if (!state.fence.Admits(request.route.catalog)) return FencedError();
+  // Validation is deferred to here because it is too slow for a network thread.
+  VECTRON_RETURN_IF_ERROR(MakeRetryableIfVectorsChanging(validate(hosted, request), hosted));
+  if constexpr (std::is_same_v<Request, cluster::CountRequest>) {
+    if (auto count = CountFromSummary(request, *hosted.shard)) return *std::move(count);
+  }
+  Response response;
+  const auto read = [&](shard::ShardReader& reader) -> Status {
+    VECTRON_ASSIGN_OR_RETURN(response, execute(hosted, request, reader));
+    response.seen_index = reader.view().applied();
+    return hosted.collection->is_multitenant ? MarkStringKeys(reader, &response) : OkStatus();
+  };
+  VECTRON_RETURN_IF_ERROR(MakeRetryableIfVectorsChanging(
+      hosted.shard->Read(read, request.read.view_index, request.read.view_lease,
+                         PurposeOf(request)),
+      hosted));
+  return response;
+}
+
 uint64_t Microseconds(Duration duration) { return duration / std::chrono::microseconds(1); }
 
 }  // namespace
@@ -646,105 +690,12 @@ void RequestHandler::Conclude(const std::shared_ptr<Call>& call, const Run& run)
   call->responder(std::move(response));
 }
 
-template <typename Request, typename Response, typename Validate, typename Execute>
-void RequestHandler::Read(Operation operation, Request request, Callback<Response> done,
-                          Validate validate, Execute execute) {
-  const TimePoint begin = environment_.clock->Now();
-  RequestTracker::Ticket ticket = environment_.tracker->Enter();
-  const auto report = [this, operation, begin](const Status& status) {
-    environment_.metrics->OnRequest(operation, status, environment_.clock->Now() - begin);
-  };
-  const auto reject = [&](Status status) {
-    report(status);
-    done(std::move(status));
-  };
-  if (!ticket) return reject(ShuttingDown());
-  StatusOr<HostedShardPtr> found = FindShard(request.route);
-  if (!found.ok()) return reject(found.status());
-  const HostedShardPtr hosted = *std::move(found);
-  if (!hosted->info.fence.Admits(request.route.catalog)) return reject(FencedError());
-  if (Status active = CheckReadActive(request.read, begin); !active.ok())
-    return reject(std::move(active));
-  std::optional<LogIndex> speculation_index;
-  if (hosted->info.copy_count() > 1) {
-    if (const auto group = environment_.host->GetStatus(hosted->group()); group.ok()) {
-      // Reads of any consistency level should go to another replica.
-      if (group->is_behind) return reject(RecoveringError("this replica is catching up"));
-      if (operation == Operation::kSearch && ShouldSpeculate(*group, request.read))
-        speculation_index = group->applied;
-    }
-  }
-
-  const auto run = [this, validate, execute](const HostedShard& at, const Request& r,
-                                             bool is_small) {
-    return TryRead<Response>(r.read, is_small, [&]() -> StatusOr<Response> {
-      // Check again now that all range and fence changes up to the read index are applied.
-      const shard::AppliedState state = at.shard->applied();
-      VECTRON_RETURN_IF_ERROR(
-          shard::CheckRangeVersion(at.info.id, state.descriptor, r.route.version));
-      VECTRON_RETURN_IF_ERROR(at.CheckOwnsRange(state));
-      if (!state.fence.Admits(r.route.catalog)) return FencedError();
-      // Validation is deferred to here because it is too slow for a network thread.
-      VECTRON_RETURN_IF_ERROR(MakeRetryableIfVectorsChanging(validate(at, r), at));
-      if constexpr (std::is_same_v<Request, cluster::CountRequest>) {
-        if (auto count = CountFromSummary(r, *at.shard)) return *std::move(count);
-      }
-      Response response;
-      const auto read = [&](shard::ShardReader& reader) -> Status {
-        VECTRON_ASSIGN_OR_RETURN(response, execute(at, r, reader));
-        response.seen_index = reader.view().applied();
-        return at.collection->is_multitenant ? MarkStringKeys(reader, &response) : OkStatus();
-      };
-      VECTRON_RETURN_IF_ERROR(MakeRetryableIfVectorsChanging(
-          at.shard->Read(read, r.read.view_index, r.read.view_lease, PurposeOf(r)), at));
-      return response;
-    });
-  };
-  bool is_small = IsSmall(request, *hosted->collection);
-  const std::optional<LogIndex> read_index = TryGetReadIndex(*hosted, request);
-  // Any read may have to load the shard. A search may also have to wait for an index, and a count
-  // collects the shard's statistics. Vectors are the bulk of the store, so reading them is likely
-  // to wait for the disk.
-  const auto may_block = [&] {
-    const shard::ShardUsage usage = hosted->shard->usage();
-    if (usage.residency != shard::Residency::kLoaded) return true;
-    if constexpr (requires { request.select; }) {
-      if (request.select.vectors) return true;
-    }
-    return std::is_same_v<Request, cluster::SearchRequest>
-               ? !usage.is_warm || !usage.has_vectors_in_memory
-               : std::is_same_v<Request, cluster::CountRequest>;
-  };
-  // A network thread serves connections in turn. Only the executor is fair to collections and
-  // tenants.
-  const bool takes_turns =
-      contention_.Record(SchedulingKeyOf(hosted->collection->name)) || !request.read.tenant.empty();
-  const bool must_offload =
-      request.read.must_offload || (request.read.is_thread_busy && takes_turns);
-  if (read_index.has_value() && !must_offload && is_small && !may_block()) {
-    // Fast path: no thread handoff and no call state to allocate.
-    if (const FairExecutor::Slot slot = environment_.executor->TryAcquireSlot()) {
-      if (auto response = run(*hosted, request, is_small)) {
-        report(response->status());
-        return done(*std::move(response));
-      }
-      is_small = false;
-    }
-  }
-  Callback<Response> finish = [self = shared_from_this(), operation, begin,
-                               done = std::move(done)](StatusOr<Response> result) mutable {
-    self->environment_.metrics->OnRequest(operation, result.status(),
-                                          self->environment_.clock->Now() - begin);
-    done(std::move(result));
-  };
-  using Call = ReadCall<Request, Response>;
-  auto call = std::make_shared<Call>(
-      Call{std::move(ticket), std::move(request), hosted, Responder(std::move(finish)), begin});
-  if (read_index.has_value()) return Enqueue(call, run, is_small);
-  const bool speculates = speculation_index.has_value();
-  if (speculates) call->speculation = typename Call::Speculation{*speculation_index};
+template <typename Call, typename Run>
+void RequestHandler::EnqueueAfterReadIndex(const std::shared_ptr<Call>& call, const Run& run,
+                                           bool is_small) {
+  const bool speculates = call->speculation.has_value();
   AwaitReadIndex(
-      *hosted, call->request.read,
+      *call->hosted, call->request.read,
       [self = shared_from_this(), call, run, is_small, speculates](StatusOr<LogIndex> index) {
         if (speculates) {
           call->speculation->read_index = std::move(index);
@@ -758,6 +709,80 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
         }
       });
   if (speculates) Enqueue(call, run, is_small);
+}
+
+StatusOr<RequestHandler::AdmittedRead> RequestHandler::AdmitRead(Operation operation,
+                                                                 const cluster::ShardRoute& route,
+                                                                 const cluster::ReadOptions& read,
+                                                                 TimePoint now) const {
+  VECTRON_ASSIGN_OR_RETURN(HostedShardPtr hosted, FindShard(route));
+  if (!hosted->info.fence.Admits(route.catalog)) return FencedError();
+  VECTRON_RETURN_IF_ERROR(CheckReadActive(read, now));
+  std::optional<LogIndex> speculation_index;
+  if (hosted->info.copy_count() > 1) {
+    if (const auto group = environment_.host->GetStatus(hosted->group()); group.ok()) {
+      // Reads of any consistency level should go to another replica.
+      if (group->is_behind) return RecoveringError("this replica is catching up");
+      if (operation == Operation::kSearch && ShouldSpeculate(*group, read))
+        speculation_index = group->applied;
+    }
+  }
+  return AdmittedRead{std::move(hosted), speculation_index};
+}
+
+bool RequestHandler::MustOffload(const HostedShard& hosted, const cluster::ReadOptions& read) {
+  // A network thread serves connections in turn. Only the executor is fair to collections and
+  // tenants.
+  const bool needs_fairness =
+      contention_.Record(SchedulingKeyOf(hosted.collection->name)) || !read.tenant.empty();
+  return read.must_offload || (read.is_thread_busy && needs_fairness);
+}
+
+template <typename Request, typename Response, typename Validate, typename Execute>
+void RequestHandler::Read(Operation operation, Request request, Callback<Response> done,
+                          Validate validate, Execute execute) {
+  const TimePoint begin = environment_.clock->Now();
+  RequestTracker::Ticket ticket = environment_.tracker->Enter();
+  const auto report = [this, operation, begin](const Status& status) {
+    environment_.metrics->OnRequest(operation, status, environment_.clock->Now() - begin);
+  };
+  StatusOr<AdmittedRead> admitted =
+      ticket ? AdmitRead(operation, request.route, request.read, begin) : ShuttingDown();
+  if (!admitted.ok()) {
+    report(admitted.status());
+    return done(admitted.status());
+  }
+  const HostedShard& hosted = *admitted->hosted;
+  const auto run = [this, validate, execute](const HostedShard& at, const Request& r,
+                                             bool is_small) {
+    return TryRead<Response>(r.read, is_small,
+                             [&] { return ExecuteRead<Response>(at, r, validate, execute); });
+  };
+  bool is_small = IsSmall(request, *hosted.collection);
+  const bool has_read_index = TryGetReadIndex(hosted, request).has_value();
+  const bool must_offload = MustOffload(hosted, request.read);
+  if (has_read_index && !must_offload && is_small && !MayBlock(hosted, request)) {
+    // Fast path: no thread handoff and no call state to allocate.
+    if (const FairExecutor::Slot slot = environment_.executor->TryAcquireSlot()) {
+      if (auto response = run(hosted, request, is_small)) {
+        report(response->status());
+        return done(*std::move(response));
+      }
+      is_small = false;
+    }
+  }
+  Callback<Response> finish = [self = shared_from_this(), report,
+                               done = std::move(done)](StatusOr<Response> result) mutable {
+    report(result.status());
+    done(std::move(result));
+  };
+  using Call = ReadCall<Request, Response>;
+  auto call = std::make_shared<Call>(Call{std::move(ticket), std::move(request), admitted->hosted,
+                                          Responder(std::move(finish)), begin});
+  if (has_read_index) return Enqueue(call, run, is_small);
+  if (admitted->speculation_index.has_value())
+    call->speculation = typename Call::Speculation{*admitted->speculation_index};
+  EnqueueAfterReadIndex(call, run, is_small);
 }
 
 void RequestHandler::Search(cluster::SearchRequest request,

@@ -90,6 +90,11 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   struct VerifyCall;
   template <typename Request, typename Response>
   struct ReadCall;
+  struct AdmittedRead {
+    HostedShardPtr hosted;
+    // The replica's applied index, if the read may run while its read index is being confirmed.
+    std::optional<LogIndex> speculation_index;
+  };
 
   // Wraps `done` to record metrics and to hold `ticket` until the response has been delivered.
   template <typename T>
@@ -135,6 +140,11 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   template <typename Request, typename Response, typename Validate, typename Execute>
   void Read(Operation operation, Request request, Callback<Response> done, Validate validate,
             Execute execute);
+  // Returns an error if this replica cannot serve the read. Cheap enough for a network thread.
+  StatusOr<AdmittedRead> AdmitRead(Operation operation, const cluster::ShardRoute& route,
+                                   const cluster::ReadOptions& read, TimePoint now) const;
+  // Returns whether even a small read must run on the executor. Call it once for each read.
+  bool MustOffload(const HostedShard& hosted, const cluster::ReadOptions& read);
   // Runs `body` within the read's work and memory budgets. Returns nullopt if a small read exceeds
   // the lower work budget of small reads.
   template <typename Response, typename Body>
@@ -144,6 +154,9 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   // small read that exceeds its work budget is queued again as a large one.
   template <typename Call, typename Run>
   void Enqueue(const std::shared_ptr<Call>& call, const Run& run, bool is_small);
+  // Like Enqueue, for a read that has no read index yet. Only a speculative read is queued at once.
+  template <typename Call, typename Run>
+  void EnqueueAfterReadIndex(const std::shared_ptr<Call>& call, const Run& run, bool is_small);
   // Responds to a speculative read, or repeats it. Call on the executor, after both of its steps.
   template <typename Call, typename Run>
   void Conclude(const std::shared_ptr<Call>& call, const Run& run);
