@@ -42,7 +42,7 @@ Contender BuildVectron(const BuildOptions& options, const DataSet& data,
 
   const auto search = std::make_shared<index::SearchOptions>();
   search->k = data.k;
-  result.set_ef = [search](uint32_t ef) { search->ef = ef; };
+  result.set_ef = [search](uint32_t ef) { search->effort = {.ef = ef}; };
   result.search = [built, search, dimension = data.dimension](const float* query,
                                                               std::vector<uint32_t>* labels) {
     const auto hits = built->Search({query, dimension}, *search);

@@ -164,7 +164,7 @@ class Measurement {
     const roaring_bitmap_t* set = filters_.ForQuery(query);
     index::SearchOptions options;
     options.k = kTopK;
-    options.ef = arguments_.ef;
+    options.effort = {.ef = arguments_.ef};
     if (arguments_.predicate) {
       options.filter = [set](index::Slot slot) { return roaring_bitmap_contains(set, slot); };
       options.filter_count = roaring_bitmap_get_cardinality(set);

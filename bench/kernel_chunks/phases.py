@@ -27,7 +27,6 @@ _SLOWDOWN_MAX = 3
 _RECALLS = (0.9, 0.95, 0.97, 0.99)
 _EFS = [round(K * 2 ** (step / 4)) for step in range(32)]
 _EF_MAX = 1024
-_LESSONS_PER_BATCH = 100  # A replica queues only so many searches of a client to learn from.
 _SPLIT_SEARCHES_PER_S = 5
 _IDLE_POINTS = 1000
 _IDLE_DIMENSION = 64
@@ -156,10 +155,9 @@ class Day:
 
     def _recall(self):
         for kind in ("dense", "unrelated"):
-            searches = self.workload.searches[kind]
-            count = min(self.arguments.queries, len(searches) // 2)
+            searches = self.workload.searches[kind][: self.arguments.queries]
             for engine in self._vectron_engines():
-                for recall, figures in _measure_recalls(engine, searches[count:], searches[:count]):
+                for recall, figures in _measure_recalls(engine, searches):
                     self._record(engine, f"{kind} at recall {recall}", figures)
 
     def _restart(self):
@@ -367,20 +365,17 @@ def _match_recall(engine, searches, recall):
     return min(candidates)[-1]
 
 
-def _measure_recalls(engine, earlier, held_out):
-    """Yields each of _RECALLS, with what the lowest fixed ef that reaches it on `held_out` costs.
+def _measure_recalls(engine, searches):
+    """Yields each of _RECALLS, with what the lowest fixed ef that reaches it on `searches` costs.
 
-    Compares that with a recall target, which the engine has only seen with the `earlier` searches.
+    Compares that with a recall target.
     """
     with_target = {}
     if engine.has_recall_targets():
-        for first in range(0, len(earlier), _LESSONS_PER_BATCH):
-            _run_searches(engine, earlier[first : first + _LESSONS_PER_BATCH], recall=_RECALLS[0])
-            engine.wait_idle(window_s=3)
-        # The engine soon learns from a search, so each is sent with all targets at once. Only the
-        # first of those is timed, because it warms the caches for the others.
+        # Each search is sent with all targets in a row. Only the first of those is timed, because
+        # it warms the caches for the others.
         samples, first_ms = collections.defaultdict(list), collections.defaultdict(list)
-        for number, search in enumerate(held_out):
+        for number, search in enumerate(searches):
             first = number % len(_RECALLS)
             for recall in _RECALLS[first:] + _RECALLS[:first]:
                 samples[recall].append(_run_searches(engine, [search], recall=recall))
@@ -394,7 +389,7 @@ def _measure_recalls(engine, earlier, held_out):
 
     @functools.cache
     def run(ef):
-        return _run_searches(engine, held_out, hnsw_ef=ef)
+        return _run_searches(engine, searches, hnsw_ef=ef)
 
     for recall in _RECALLS:
         ef = _EFS[

@@ -90,7 +90,7 @@ struct SearchRequest {
   // The ef_search of each vector field. The gateway sends these values because the worker's copy of
   // the cluster map may be stale. If empty, the worker uses its own values.
   std::vector<uint32_t> ef_search = {};
-  ClientId client = {};  // Each client's recall targets are met separately.
+  ClientId client = {};  // Only workers of version 2.0.0 read it.
 };
 
 // Every read response has these fields:

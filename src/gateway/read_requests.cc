@@ -268,6 +268,7 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
         !filter.empty() && AddIndexOptions(collection->payload_schema, &filter);
     const VectorConfig* const field =
         FindVectorField(collection->config.vectors, query.vector_name);
+    // A worker may have stale settings, so it gets the current ones for shard::ResolveEffort.
     const bool inherits_recall = field != nullptr && field->index.recall() != 0 &&
                                  query.params.recall() == 0 && query.params.ef() == 0;
     if (!has_options && !inherits_recall) continue;

@@ -3,6 +3,7 @@ vectron_library(vectron_index
     common/checkpoint_policy.cc
     common/components.cc
     common/dot_product_scale.cc
+    common/effort.cc
     common/example_search.cc
     common/index_file.cc
     common/live_numbers.cc
@@ -28,6 +29,7 @@ vectron_library(vectron_index
     hnsw/filter/filtered_graph_search.cc
     hnsw/filter/slot_filter.cc
     hnsw/free_slots.cc
+    hnsw/graph/beam_growth.cc
     hnsw/graph/consolidator.cc
     hnsw/graph/entry_points.cc
     hnsw/graph/graph.cc
@@ -96,6 +98,7 @@ vectron_test(index_test
   OPTIMIZED
   SOURCES
     common/checkpoint_policy_test.cc
+    common/effort_test.cc
     common/quantizer_test.cc
     common/rabitq_quantizer_test.cc
     hnsw/bulk/bulk_builder_test.cc
@@ -115,6 +118,7 @@ vectron_test(index_test
     hnsw/recall_test.cc
     hnsw/search/full_scan_test.cc
     hnsw/search/graph_example_search_test.cc
+    hnsw/search/recall_target_test.cc
     hnsw/search/search_plan_test.cc
     hnsw/search/search_test.cc
     hnsw/vectors_on_disk_test.cc

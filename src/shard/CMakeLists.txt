@@ -68,6 +68,7 @@ vectron_test(shard_test
     read/field_values_test.cc
     read/filter_test.cc
     read/id_set_test.cc
+    read/search_effort_test.cc
     read/sparse_test.cc
     recovery/recovery_test.cc
     recovery/snapshot_store_test.cc

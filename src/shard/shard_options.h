@@ -6,6 +6,7 @@
 #include <functional>
 #include <limits>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -13,6 +14,7 @@
 #include "base/memory_governor.h"
 #include "base/runtime.h"
 #include "base/scheduler.h"
+#include "index/common/effort.h"
 #include "index/common/page_cache.h"
 #include "shard/store/shard_descriptor.h"
 #include "storage/shared_resources.h"
@@ -67,19 +69,6 @@ struct ShardOptions {
   size_t write_buffer_bytes = 24 << 20;
 };
 
-// A tenant's search is exact if at most this many points match per unit of ef. A collection of that
-// size is scanned too (index/hnsw/search/search_plan.cc).
-inline constexpr uint64_t kExactMatchesPerEf = 32;
-
-// What a shard knows about a search of a dense field, once it has evaluated the filter.
-struct DenseSearchFacts {
-  bool is_ivf = false;
-  uint64_t matching_count = 0;
-  uint64_t vector_count = 0;
-  uint64_t written_count = 0;  // Points that this replica has ever written.
-  uint64_t index_hash = 0;     // Changes with the index's settings.
-};
-
 // Result size limits and search parameters for one read. The CPU limit and the deadline are not set
 // here. They come from the current request's Budget (base/budget.h).
 struct ReadLimits {
@@ -89,15 +78,13 @@ struct ReadLimits {
   bool allow_one_oversized_record = true;
   // When scrolling (paginating) in id order, a page ends once its records use this much memory.
   size_t page_memory_bytes_max = std::numeric_limits<size_t>::max();
-  // Default ef for searches that specify none. 0 means the value in the shard's descriptor.
-  uint32_t ef = 0;
+  // The effort of a search. If absent, it follows from the query and the shard's descriptor.
+  std::optional<index::Effort> effort = std::nullopt;
   // Number of shards of the collection (>= 1). See index::SearchOptions::shard_count.
   uint32_t shard_count = 1;
   // If not empty, the read sees only this tenant's points and id sets. The ids of a Get and the
   // cursors must be qualified anyway.
   std::string_view tenant = {};
-  // If set, it is called by each search of a dense field. A result other than 0 is the search's ef.
-  std::function<uint32_t(const DenseSearchFacts&)> choose_ef = nullptr;
 };
 
 using index::PageCache;

@@ -32,6 +32,7 @@ if(VECTRON_BUILD_TESTS)
       admission_control_test.cc
       cluster_test.cc
       compaction_schedule_test.cc
+      recall_monitor_test.cc
       recall_tuner_test.cc
       reclaim_policy_test.cc
       shard_lifecycle_test.cc

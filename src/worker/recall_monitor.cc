@@ -1,11 +1,9 @@
 #include "worker/recall_monitor.h"
 
 #include <absl/container/flat_hash_set.h>
-#include <xxhash.h>
 
 #include <algorithm>
 #include <cmath>
-#include <numeric>
 #include <utility>
 
 #include "base/budget.h"
@@ -19,23 +17,6 @@ using Hit = SearchQuery::Hit;
 
 // An exact search delays the reclamation of memory, and the closing of its shard.
 constexpr std::chrono::seconds kExactSearchTimeMax{10};
-
-// The target of searches in an IVF index that have no other setting for their effort.
-constexpr double kDefaultIvfRecall = 0.95;
-// A search with this many times the ef, and at least the minimum, finds nearly all neighbors.
-constexpr uint32_t kReferenceEfFactor = 8;
-constexpr uint32_t kReferenceEfMin = 1'536;
-constexpr uint64_t kScannedCountMax = 128;
-// A search adapts its effort, so a higher ef may find less than a lower one. Stopping at the first
-// rung that finds everything overestimated the recall of IVF indexes by 0.02.
-constexpr int kPerfectRungCount = 4;
-// Learning takes this long in one go, and this share of the time.
-constexpr std::chrono::milliseconds kLearningTime{250};
-constexpr int kLearningTimeDivisor = 4;
-// Of the searches that wait to be learned from.
-constexpr size_t kLessonBytesMax = 4 << 20;
-constexpr size_t kLessonsPerClientMax = 128;
-constexpr size_t kLessonsMax = 512;
 
 bool IsApproximateFirstPage(const SearchQuery& query) {
   constexpr uint32_t kHitCountMax = 1'000;
@@ -59,28 +40,6 @@ std::vector<double> WeightsOfRanks(uint32_t k, uint32_t shard_count) {
     exactly *= (k - rank) / (rank + 1.0) * p / (1 - p);
   }
   return weights;
-}
-
-size_t BytesOfLesson(const SearchQuery& query) {
-  return query.filter.ByteSize() + query.vector.size() * sizeof(float);
-}
-
-// Returns the sum of the weights of the ranks of `exact` that are among `found`.
-double WeightOfFound(std::span<const Hit> exact, std::vector<Hit> found,
-                     const std::vector<double>& weights) {
-  double sum = 0;
-  for (size_t rank = 0; rank < exact.size(); ++rank) {
-    // Any point with the same score is as good, but can stand in only once. The id decides if the
-    // search has returned approximate scores. Do not recompute them with a filter of ids: a shard's
-    // first filter builds its payload indexes, and writes wait for that.
-    const auto match = std::find_if(found.begin(), found.end(), [&](const Hit& hit) {
-      return hit.score == exact[rank].score || hit.id == exact[rank].id;
-    });
-    if (match == found.end()) continue;
-    found.erase(match);
-    sum += weights[rank];
-  }
-  return sum;
 }
 
 std::vector<Hit> ToHits(const std::vector<ScoredRecord>& records) {
@@ -112,6 +71,25 @@ prometheus::Family<prometheus::Counter>& AddRecallCounter(MetricsRegistry* regis
 
 }  // namespace
 
+RecallScore ScoreRecall(std::span<const Hit> exact, std::vector<Hit> found, uint32_t k,
+                        uint32_t shard_count) {
+  const std::vector<double> weights = WeightsOfRanks(k, shard_count);
+  RecallScore score;
+  for (size_t rank = 0; rank < exact.size(); ++rank) {
+    score.expected += weights[rank];
+    // Any point with the same score is as good, but can stand in only once. The id decides if the
+    // search has returned approximate scores. Do not recompute them with a filter of ids: a shard's
+    // first filter builds its payload indexes, and writes wait for that.
+    const auto match = std::find_if(found.begin(), found.end(), [&](const Hit& hit) {
+      return hit.score == exact[rank].score || hit.id == exact[rank].id;
+    });
+    if (match == found.end()) continue;
+    found.erase(match);
+    score.found += weights[rank];
+  }
+  return score;
+}
+
 RecallMonitor::RecallMonitor(Runtime* runtime, const ShardTable* table, MetricsRegistry* registry,
                              int cpu_percent)
     : runtime_(*runtime),
@@ -137,145 +115,22 @@ void RecallMonitor::Stop() {
   task_.reset();
 }
 
-uint32_t RecallMonitor::ChooseEf(const shard::DenseSearchFacts& facts, Observation* search) {
-  const SearchQuery& query = *search->query;
-  search->is_ivf = facts.is_ivf;
-  const bool has_default_ef =
-      query.params.ef() == 0 &&
-      search->limits->ef == model::IndexSettings::default_instance().ef_search();
-  const double fallback = facts.is_ivf && has_default_ef ? kDefaultIvfRecall : 0;
-  const double target = query.params.recall() != 0 ? query.params.recall() : fallback;
-  if (target == 0 || query.params.exact()) return 0;
-  // A later page must repeat the search of the first.
-  search->tuned = {
-      search->shard,
-      query.vector_name,
-      search->client,
-      std::string(search->limits->tenant),
-      query.k - std::min(query.k, query.offset),
-      XXH3_64bits(query.vector.data(), query.vector.size() * sizeof(float)) + facts.matching_count,
-      facts};
-  search->advice = tuner_.Advise(*search->tuned, target);
-  // So few points are scanned, and there may be any number of such tenants.
-  const uint64_t scanned_max = search->limits->tenant.empty()
-                                   ? kScannedCountMax
-                                   : shard::kExactMatchesPerEf * search->advice.ef;
-  if (facts.matching_count <= scanned_max) search->advice.is_new = false;
-  return search->advice.ef;
-}
-
-RecallMonitor::Sample RecallMonitor::MakeSample(const Observation& search, LogIndex read_index) {
-  Sample sample{search.shard, *search.query, std::string(search.limits->tenant),
-                search.limits->shard_count, read_index};
-  const uint32_t ef =
-      std::max(search.tuned ? search.advice.ef : search.limits->ef, search.query->k);
-  sample.reference_ef = std::max(kReferenceEfMin, kReferenceEfFactor * std::min(ef, 1u << 16));
-  sample.is_ivf = search.is_ivf;
-  if (search.advice.is_new) sample.tuned = search.tuned;
-  return sample;
-}
-
 void RecallMonitor::Offer(const Observation& search, LogIndex read_index,
                           const std::vector<ScoredRecord>& hits) {
-  const bool is_lesson = search.advice.is_learning && search.advice.is_new && cpu_percent_ > 0;
-  const bool is_due = is_due_.load(std::memory_order_relaxed);
-  if ((!is_lesson && !is_due) || !IsApproximateFirstPage(*search.query)) return;
-  if (is_lesson) {
-    const size_t bytes = BytesOfLesson(*search.query);
-    MutexLock lock(mutex_);
-    const auto is_own = [&](const Sample& lesson) {
-      return lesson.tuned->client == search.client && lesson.tenant == search.limits->tenant;
-    };
-    if (lessons_.size() < kLessonsMax && lesson_bytes_ + bytes <= kLessonBytesMax &&
-        std::cmp_less(std::count_if(lessons_.begin(), lessons_.end(), is_own),
-                      kLessonsPerClientMax)) {
-      lessons_.push_back(MakeSample(search, read_index));
-      lesson_bytes_ += BytesOfLesson(lessons_.back().query);
-    }
-  }
-  if (!is_due) return;
+  if (!is_due_.load(std::memory_order_relaxed) || !IsApproximateFirstPage(*search.query)) return;
   // Reservoir sampling (Vitter's Algorithm R). The first search after a pause would not do: it is
   // never the second one of a request or of a burst.
   const uint64_t count = ++offer_count_;
   if (Random(seed_ + count).Below(count) != 0) return;
-  Sample sample = MakeSample(search, read_index);
-  sample.hits = ToHits(hits);
+  Sample sample{search.shard,       *search.query,           std::string(search.tenant),
+                search.shard_count, search.requested_effort, read_index,
+                ToHits(hits)};
   MutexLock lock(mutex_);
   sample_ = std::move(sample);
 }
 
 void RecallMonitor::Run() {
-  Monitor();
-  if (runtime_.Now() >= learning_pause_end_) Learn();
-}
-
-void RecallMonitor::Learn() {
-  const TimePoint begin = runtime_.Now();
-  while (runtime_.Now() < begin + kLearningTime && !is_stopping_) {
-    std::optional<Sample> lesson;
-    {
-      MutexLock lock(mutex_);
-      if (lessons_.empty()) break;
-      lesson_bytes_ -= BytesOfLesson(lessons_.front().query);
-      lesson = std::move(lessons_.front());
-      lessons_.pop_front();
-    }
-    Calibrate(*lesson);
-  }
-  learning_pause_end_ = begin + (runtime_.Now() - begin) * kLearningTimeDivisor;
-}
-
-void RecallMonitor::Calibrate(const Sample& sample) {
-  const HostedShardPtr hosted = table_.Find(sample.shard);
-  if (hosted == nullptr) return;
-  RecallTuner::Search search = *sample.tuned;
-  // Searches scan the vectors that are not in the graph yet, and so have a higher recall for now.
-  if (hosted->shard->backlog().vector_count > search.facts.vector_count / 10) return;
-  const auto measure = [&](shard::ShardReader& reader) -> StatusOr<RecallTuner::Curve> {
-    SearchExplanation explanation;
-    const auto find = [&](const SearchQuery& query, uint32_t ef) -> StatusOr<std::vector<Hit>> {
-      shard::ReadLimits limits{.shard_count = sample.shard_count, .tenant = sample.tenant};
-      limits.choose_ef = [&search, ef](const shard::DenseSearchFacts& facts) {
-        search.facts = facts;
-        return ef;
-      };
-      VECTRON_ASSIGN_OR_RETURN(const auto records, reader.Search(query, {}, limits, &explanation));
-      return ToHits(records);
-    };
-    SearchQuery reference = sample.query;
-    reference.params.clear_skip_rescoring();
-    VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> exact, find(reference, sample.reference_ef));
-    const std::vector<double> weights = WeightsOfRanks(sample.query.k, sample.shard_count);
-    const double expected = WeightOfFound(exact, exact, weights);
-    RecallTuner::Curve recalls;
-    recalls.fill(1);
-    int perfect_count = 0;
-    for (size_t rung = 0; rung < recalls.size() && expected > 0; ++rung) {
-      const uint32_t ef = RecallTuner::EfOfRung(rung);
-      if (ef >= sample.reference_ef) break;
-      // No graph search has an ef below k.
-      if (rung > 0 && ef <= sample.query.k && !sample.is_ivf) {
-        recalls[rung] = recalls[rung - 1];
-        continue;
-      }
-      VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> found, find(sample.query, ef));
-      // A scan tells nothing about the index, which a little more data would make the search use.
-      if (rung == 0 && explanation.plan == "scan") return RecallTuner::StartingCurve(sample.is_ivf);
-      recalls[rung] = WeightOfFound(exact, std::move(found), weights) / expected;
-      perfect_count = recalls[rung] == 1 ? perfect_count + 1 : 0;
-      if (perfect_count == kPerfectRungCount) break;
-    }
-    return recalls;
-  };
-  Budget budget({.clock = &runtime_,
-                 .deadline = runtime_.Now() + kExactSearchTimeMax,
-                 .cancelled = &is_stopping_});
-  const StatusOr<RecallTuner::Curve> recalls =
-      RunWithBudget(&budget, [&] { return shard::ReadOnce(*hosted->shard, measure); });
-  if (recalls.ok()) tuner_.Record(search, *recalls);
-}
-
-void RecallMonitor::Monitor() {
+  tuner_.Expire(runtime_.Now());
   is_due_ = false;
   offer_count_ = 0;
   seed_ = runtime_.NewSeed();
@@ -286,27 +141,37 @@ void RecallMonitor::Monitor() {
   }
   if (const HostedShardPtr hosted = sample.has_value() ? table_.Find(sample->shard) : nullptr) {
     const TimePoint begin = runtime_.Now();
-    if (sample->tuned.has_value()) Calibrate(*sample);
-    Budget budget(
-        {.clock = &runtime_, .deadline = begin + kExactSearchTimeMax, .cancelled = &is_stopping_});
-    const StatusOr<Score> score =
-        RunWithBudget(&budget, [&] { return Evaluate(*hosted->shard, *std::move(sample)); });
-    if (score.ok() && score->expected > 0) Report(hosted->collection->name, *score);
+    Measure(*hosted, *sample);
     // The elapsed time is an upper bound of the CPU time, so a busy node takes fewer samples.
     pause_end_ = begin + (runtime_.Now() - begin) * 100 / cpu_percent_;
   }
   is_due_ = runtime_.Now() >= pause_end_;
 }
 
-StatusOr<RecallMonitor::Score> RecallMonitor::Evaluate(const shard::Shard& shard, Sample sample) {
+void RecallMonitor::Measure(const HostedShard& hosted, const Sample& sample) {
+  Budget budget({.clock = &runtime_,
+                 .deadline = runtime_.Now() + kExactSearchTimeMax,
+                 .cancelled = &is_stopping_});
+  const StatusOr<RecallScore> score =
+      RunWithBudget(&budget, [&] { return Evaluate(*hosted.shard, sample); });
+  if (!score.ok() || score->expected == 0) return;
+  Report(hosted.collection->name, *score);
+  // No effort makes up for the errors of estimated scores.
+  if (sample.query.params.skip_rescoring()) return;
+  tuner_.Record({sample.shard, sample.query.vector_name, sample.tenant}, sample.requested_effort,
+                score->found / score->expected, runtime_.Now());
+}
+
+StatusOr<RecallScore> RecallMonitor::Evaluate(const shard::Shard& shard, const Sample& sample) {
   const uint32_t k = sample.query.k;
-  sample.is_ivf ? sample.query.params.set_ef(sample.reference_ef)
-                : sample.query.params.set_exact(true);
-  sample.query.params.clear_skip_rescoring();
+  SearchQuery reference = sample.query;
+  reference.params.set_exact(true);
+  reference.params.clear_skip_rescoring();
+  const shard::ReadLimits limits{.effort = sample.requested_effort.Reference(k),
+                                 .tenant = sample.tenant};
   VECTRON_ASSIGN_OR_RETURN(const std::vector<ScoredRecord> nearest,
                            shard::ReadOnce(shard, [&](shard::ShardReader& reader) {
-                             return reader.Search(sample.query, {}, {.tenant = sample.tenant},
-                                                  nullptr);
+                             return reader.Search(reference, {}, limits, nullptr);
                            }));
   VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> exact,
                            UnchangedSince(shard, ToHits(nearest), sample.read_index));
@@ -315,15 +180,10 @@ StatusOr<RecallMonitor::Score> RecallMonitor::Evaluate(const shard::Shard& shard
   // A hit that has been written since may rightly have taken the place of an exact one.
   const size_t changed_count = sample.hits.size() - found.size();
   const size_t count = std::min(exact.size(), k - std::min<size_t>(k, changed_count));
-
-  const std::vector<double> weights = WeightsOfRanks(k, sample.shard_count);
-  const std::span<const Hit> expected = std::span(exact).first(count);
-  return Score{
-      std::accumulate(weights.begin(), weights.begin() + static_cast<ptrdiff_t>(count), 0.0),
-      WeightOfFound(expected, std::move(found), weights)};
+  return ScoreRecall(std::span(exact).first(count), std::move(found), k, sample.shard_count);
 }
 
-void RecallMonitor::Report(std::string_view collection, Score score) {
+void RecallMonitor::Report(std::string_view collection, RecallScore score) {
   series_.Update(collection, runtime_.Now(), [&](const std::string& label, Series* series) {
     if (series->samples == nullptr) {
       *series = {AddOwned(&samples_, {{"collection", label}}),

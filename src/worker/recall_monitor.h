@@ -1,8 +1,8 @@
 #pragma once
 
 #include <atomic>
-#include <deque>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -15,11 +15,20 @@
 
 namespace vectron::worker {
 
+// The number of exact nearest neighbors, and how many of them a search has found. Each counts with
+// the probability that it is among the results of the whole collection.
+struct RecallScore {
+  double expected = 0;
+  double found = 0;
+};
+// Scores the hits that a search for `k` has `found` in one of `shard_count` shards. `exact` has at
+// most k hits, best first.
+RecallScore ScoreRecall(std::span<const SearchQuery::Hit> exact,
+                        std::vector<SearchQuery::Hit> found, uint32_t k, uint32_t shard_count);
+
 // Measures the recall of clients' searches by repeating a sample of them exactly (ADR 84). It draws
-// one of a second's searches at random, and then pauses for as long as its CPU budget requires.
-//
-// It also repeats searches that have a recall target at several efs, for the RecallTuner. While
-// that is still learning, it takes more samples, and up to a quarter of a core.
+// one of a second's searches at random, and then pauses for as long as its CPU budget requires. The
+// results go to the metrics and to a RecallTuner.
 //
 // Thread-safe. The exact searches run on its own thread, at background priority.
 class RecallMonitor {
@@ -32,17 +41,17 @@ class RecallMonitor {
   // One search, while it runs.
   struct Observation {
     ShardId shard;
-    ClientId client;
     const SearchQuery* query = nullptr;
-    const shard::ReadLimits* limits = nullptr;
-    // Set by ChooseEf. The search has a recall target if `tuned` has a value.
-    bool is_ivf = false;
-    std::optional<RecallTuner::Search> tuned = {};
-    RecallTuner::Advice advice = {};
+    std::string_view tenant;
+    uint32_t shard_count = 1;
+    index::Effort requested_effort;
   };
 
-  // For ReadLimits::choose_ef.
-  uint32_t ChooseEf(const shard::DenseSearchFacts& facts, Observation* search);
+  // Returns the effort with which to run the search. It is at least the requested one.
+  index::Effort EffortOf(const Observation& search) const {
+    return tuner_.Correct({search.shard, search.query->vector_name, search.tenant},
+                          search.requested_effort);
+  }
   // Reports a search that has found `hits` at `read_index`. Most calls only count it.
   void Offer(const Observation& search, LogIndex read_index, const std::vector<ScoredRecord>& hits);
 
@@ -55,18 +64,9 @@ class RecallMonitor {
     SearchQuery query;
     std::string tenant;
     uint32_t shard_count = 1;
+    index::Effort requested_effort;
     LogIndex read_index;
-    std::vector<SearchQuery::Hit> hits = {};
-    // The ef of the search that stands for the exact one, where that would take too long.
-    uint32_t reference_ef = 0;
-    bool is_ivf = false;
-    std::optional<RecallTuner::Search> tuned = {};
-  };
-  // The number of exact nearest neighbors, and how many of them the search has found. Each counts
-  // with the probability that it is among the results of the whole collection.
-  struct Score {
-    double expected = 0;
-    double found = 0;
+    std::vector<SearchQuery::Hit> hits;
   };
   struct Series {
     OwnedMetric<prometheus::Counter> samples;
@@ -74,15 +74,11 @@ class RecallMonitor {
     OwnedMetric<prometheus::Counter> found;
   };
 
-  static Sample MakeSample(const Observation& search, LogIndex read_index);
-  void Run();
   // Measures the sample that was drawn in the last period, if any.
-  void Monitor();
-  void Learn();
-  // Adds the recall of the sample at each rung to the tuner.
-  void Calibrate(const Sample& sample);
-  static StatusOr<Score> Evaluate(const shard::Shard& shard, Sample sample);
-  void Report(std::string_view collection, Score score);
+  void Run();
+  void Measure(const HostedShard& hosted, const Sample& sample);
+  static StatusOr<RecallScore> Evaluate(const shard::Shard& shard, const Sample& sample);
+  void Report(std::string_view collection, RecallScore score);
 
   Runtime& runtime_;
   const ShardTable& table_;
@@ -93,17 +89,13 @@ class RecallMonitor {
   CollectionMetrics<Series> series_;
   RecallTuner tuner_;
 
-  std::atomic<bool> is_due_{false};
+  std::atomic<bool> is_due_{false};       // Whether the current period draws a sample.
   std::atomic<uint64_t> offer_count_{0};  // The number of candidates for the next sample.
   std::atomic<uint64_t> seed_{0};
   std::atomic<bool> is_stopping_{false};
   Mutex mutex_;
   std::optional<Sample> sample_ ABSL_GUARDED_BY(mutex_);
-  std::deque<Sample> lessons_ ABSL_GUARDED_BY(mutex_);  // Of classes that the tuner is learning.
-  size_t lesson_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
-  // For the task.
-  TimePoint pause_end_;
-  TimePoint learning_pause_end_;
+  TimePoint pause_end_;  // Used only by the task.
   std::optional<PeriodicTask> task_;
 };
 

@@ -2,72 +2,64 @@
 
 #include <absl/container/flat_hash_map.h>
 
-#include <array>
-#include <cstddef>
+#include <atomic>
+#include <chrono>
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <tuple>
-#include <vector>
 
-#include "base/fair_share.h"
+#include "base/clock.h"
 #include "base/ids.h"
 #include "base/mutex.h"
-#include "shard/shard_options.h"
+#include "shard/read/search_effort.h"
 
 namespace vectron::worker {
 
-// Finds the smallest ef that reaches a recall target (ADR 97). For each *class* of similar searches
-// it keeps the mean recall of recent samples at each *rung* of a ladder of efs. Samples fade as the
-// data changes, and a class with too few gets a generous fixed ef. Thread-safe.
+// Raises the effort of searches whose samples miss their recall target (ADR 97).
+//
+// An index meets a target by itself on typical data, so this is a safeguard for unusual data. A
+// sample can only raise the effort, and only time lowers it again. Therefore no query can reduce
+// the recall of another one.
+//
+// Thread-safe.
 class RecallTuner {
  public:
-  static constexpr size_t kRungCount = 21;
-  static uint32_t EfOfRung(size_t rung);  // From 4 to 4,096.
-  using Curve = std::array<double, kRungCount>;
-  // What is assumed without samples. The data sets of bench/ have a higher recall.
-  static Curve StartingCurve(bool is_ivf);
+  // Each level halves the share of the neighbors that a search may miss.
+  static constexpr int kLevelMax = 4;
+  // The level falls by one if it has not been raised for this long.
+  static constexpr std::chrono::hours kLevelLifetime{1};
 
-  // One search. Searches of different clients or tenants never share a class, so none can lower the
-  // effort of another's.
-  struct Search {
+  // The searches that share a level.
+  struct Scope {
     ShardId shard;
-    std::string field;
-    ClientId client;
-    std::string tenant;
-    uint32_t k = 0;
-    uint64_t query_hash = 0;
-    shard::DenseSearchFacts facts = {};
-  };
-  struct Advice {
-    uint32_t ef = 0;
-    bool is_new = false;       // No recent sample of the class has had this query.
-    bool is_learning = false;  // The class needs more samples.
+    std::string_view field;
+    std::string_view tenant;
   };
 
-  // `target` is in (0, 1].
-  Advice Advise(const Search& search, double target);
-  // Adds the recall that one search has at each rung, unless its query is not new.
-  void Record(const Search& search, const Curve& recalls);
+  // Returns the effort with which to run a search that has asked for `requested`.
+  index::Effort Correct(const Scope& scope, index::Effort requested) const;
+  // Adds the measured recall of a search that has asked for `requested`.
+  void Record(const Scope& scope, index::Effort requested, double recall, TimePoint now);
+  // Lowers the levels whose lifetime has ended. Call it regularly.
+  void Expire(TimePoint now);
 
  private:
-  using Key = std::tuple<uint64_t, std::string, uint64_t, std::string, int, int, uint64_t>;
-  struct Class {
-    double weight = 0;  // The number of samples, less what has faded.
-    Curve means{};
-    Curve mean_squares{};
-    shard::DenseSearchFacts facts;  // At the last sample.
-    std::vector<uint32_t> query_hashes;
-    uint64_t used_at = 0;
+  // The last element is whether the effort is the default, whose target an index may ignore.
+  using Key = std::tuple<uint64_t, std::string, std::string, bool>;
+  struct State {
+    int level = 0;
+    double shortfall = 0;  // The sum by which recent samples were below their targets.
+    TimePoint expires_at;
   };
 
-  static Key KeyOf(const Search& search);
-  static double WeightOf(const Class& known, const shard::DenseSearchFacts& now);
-  // Drops the least recently used class of the client that has the most.
-  void Evict() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  static Key KeyOf(const Scope& scope, index::Effort requested);
 
-  Mutex mutex_;
-  absl::flat_hash_map<Key, Class> classes_ ABSL_GUARDED_BY(mutex_);
-  uint64_t use_count_ ABSL_GUARDED_BY(mutex_) = 0;
+  mutable Mutex mutex_;
+  // Only a sample below its target adds an entry, and entries expire. So the rate of samples bounds
+  // the size.
+  absl::flat_hash_map<Key, State> states_ ABSL_GUARDED_BY(mutex_);
+  std::atomic<int> raised_count_{0};  // States with a level above 0. Usually there are none.
 };
 
 }  // namespace vectron::worker

@@ -2,8 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include <cmath>
-
 #include "base/random.h"
 
 namespace vectron::worker {
@@ -11,88 +9,70 @@ namespace {
 
 class RecallTunerTest : public ::testing::Test {
  protected:
-  // Each of a search's ten hits is missed with the probability `hardness` / ef.
-  void Teach(RecallTuner::Search search, double hardness, int count) {
-    for (int i = 0; i < count; ++i) {
-      search.query_hash = random_.Next();
-      RecallTuner::Curve recalls{};
-      for (int hit = 0; hit < 10; ++hit) {
-        const double needed_ef = hardness / (1 - random_.Uniform());
-        for (size_t rung = 0; rung < recalls.size(); ++rung)
-          recalls[rung] += RecallTuner::EfOfRung(rung) >= needed_ef ? 0.1 : 0;
-      }
-      tuner_.Record(search, recalls);
-    }
-  }
-  uint32_t Ef(const RecallTuner::Search& search, double target = 0.95) {
-    return tuner_.Advise(search, target).ef;
-  }
+  static constexpr index::Effort kTarget{.recall = 0.9};
 
-  Random random_{1};
+  void RecordMany(int count, double recall, index::Effort effort = kTarget) {
+    for (int i = 0; i < count; ++i) tuner_.Record(scope_, effort, recall, now_);
+  }
+  double Target() const { return tuner_.Correct(scope_, kTarget).recall; }
+  void Wait(Duration duration) { tuner_.Expire(now_ += duration); }
+
+  const RecallTuner::Scope scope_{ShardId(1), "text", "acme"};
+  TimePoint now_;
   RecallTuner tuner_;
-  RecallTuner::Search search_{ShardId(1), "", ClientId(1), "", 10, 0, {false, 1'000, 1'000, 1'000}};
 };
 
-TEST_F(RecallTunerTest, ReachesEachTargetAtLittleMoreThanTheNeededEffort) {
-  Teach(search_, 2, 400);
-  for (const double target : {0.9, 0.95, 0.99}) {
-    EXPECT_GE(1 - 2.0 / Ef(search_, target), target - 0.01);
-    EXPECT_LE(Ef(search_, target), 1.5 * 2 / (1 - target));
-  }
-  EXPECT_FALSE(tuner_.Advise(search_, 0.9).is_learning);
+TEST_F(RecallTunerTest, EasyQueriesNeverLowerTheEffort) {
+  RecordMany(10'000, 1);
+  EXPECT_EQ(Target(), 0.9);
+  RecordMany(11, 0.7);
+  ASSERT_DOUBLE_EQ(Target(), 0.95);
+  RecordMany(10'000, 1);
+  EXPECT_DOUBLE_EQ(Target(), 0.95);
 }
 
-TEST_F(RecallTunerTest, FewOrRepeatedSamplesDoNotLowerTheEffort) {
-  const uint32_t starting_ef = Ef(search_);
-  Teach(search_, 0.01, 20);
-  RecallTuner::Curve perfect;
-  perfect.fill(1);
-  for (int i = 0; i < 100; ++i) tuner_.Record(search_, perfect);
-  EXPECT_EQ(Ef(search_), starting_ef);
+TEST_F(RecallTunerTest, EarlierEasyQueriesDoNotDelayARaise) {
+  RecordMany(1, 0.5);
+  RecordMany(10'000, 1);
+  RecordMany(11, 0.7);
+  EXPECT_DOUBLE_EQ(Target(), 0.95);
 }
 
-TEST_F(RecallTunerTest, EasySearchesOfOthersChangeNothing) {
-  Teach(search_, 20, 400);
-  const uint32_t ef = Ef(search_);
-  std::vector<RecallTuner::Search> others(4, search_);
-  others[0].client = ClientId(2);
-  others[1].tenant = "other";
-  others[2].k = 1;
-  others[3].facts.matching_count = 10;
-  for (const RecallTuner::Search& other : others) {
-    Teach(other, 0.1, 400);
-    EXPECT_LT(Ef(other), 8);
-  }
-  EXPECT_EQ(Ef(search_), ef);
+TEST_F(RecallTunerTest, SamplesThatMeetTheTargetOnAverageChangeNothing) {
+  Random random(1);
+  for (int i = 0; i < 2'000; ++i) RecordMany(1, random.Below(4) == 0 ? 0.7 : 1);
+  EXPECT_EQ(Target(), 0.9);
 }
 
-TEST_F(RecallTunerTest, AClientWithManyClassesEvictsOnlyItsOwn) {
-  Teach(search_, 20, 400);
-  const uint32_t ef = Ef(search_);
-  RecallTuner::Search other = search_;
-  other.client = ClientId(2);
-  for (int i = 0; i < 2'200; ++i) {
-    other.tenant = std::to_string(i);
-    Teach(other, 1, 1);
-  }
-  EXPECT_EQ(Ef(search_), ef);
+TEST_F(RecallTunerTest, HostileQueriesRaiseTheEffortOnlySoFar) {
+  RecordMany(10'000, 0);
+  EXPECT_DOUBLE_EQ(Target(), 1 - 0.1 / 16);
 }
 
-TEST_F(RecallTunerTest, LearnsAgainForAnotherIndex) {
-  const uint32_t starting_ef = Ef(search_);
-  Teach(search_, 0.5, 400);
-  ++search_.facts.index_hash;
-  EXPECT_EQ(Ef(search_), starting_ef);
+TEST_F(RecallTunerTest, RaiseEndsOneLevelAtATime) {
+  RecordMany(22, 0.7);
+  Wait(Duration(RecallTuner::kLevelLifetime) / 2);
+  EXPECT_DOUBLE_EQ(Target(), 0.975);
+  Wait(Duration(RecallTuner::kLevelLifetime) / 2);
+  EXPECT_DOUBLE_EQ(Target(), 0.95);
+  Wait(RecallTuner::kLevelLifetime);
+  EXPECT_EQ(Target(), 0.9);
 }
 
-TEST_F(RecallTunerTest, LearnsAgainWhenTheDataIsReplaced) {
-  const uint32_t starting_ef = Ef(search_);
-  Teach(search_, 0.5, 400);
-  search_.facts.written_count += search_.facts.vector_count;
-  EXPECT_EQ(Ef(search_), starting_ef);
-  EXPECT_TRUE(tuner_.Advise(search_, 0.95).is_learning);
-  Teach(search_, 20, 400);
-  EXPECT_NEAR(1 - 20.0 / Ef(search_), 0.95, 0.01);
+TEST_F(RecallTunerTest, RaiseAppliesOnlyToTargetsInItsScope) {
+  RecordMany(100, 0);
+  EXPECT_EQ(tuner_.Correct({ShardId(2), "text", "acme"}, kTarget), kTarget);
+  EXPECT_EQ(tuner_.Correct({ShardId(1), "image", "acme"}, kTarget), kTarget);
+  EXPECT_EQ(tuner_.Correct({ShardId(1), "text", "other"}, kTarget), kTarget);
+  EXPECT_EQ(tuner_.Correct(scope_, {.ef = 10}), index::Effort{.ef = 10});
+}
+
+TEST_F(RecallTunerTest, SearchesWithABeamWidthDoNotRaiseTargets) {
+  const index::Effort by_default{.ef = 100, .recall = 0.9};
+  RecordMany(100, 0, {.ef = 10});
+  RecordMany(11, 0.7, by_default);
+  EXPECT_EQ(Target(), 0.9);
+  EXPECT_DOUBLE_EQ(tuner_.Correct(scope_, by_default).recall, 0.95);
 }
 
 }  // namespace

@@ -23,6 +23,7 @@
 #include "shard/apply/change_feed.h"
 #include "shard/apply/command.h"
 #include "shard/maintenance/verification.h"
+#include "shard/read/search_effort.h"
 #include "shard/read/shard_reader.h"
 #include "shard/state/applier.h"
 #include "worker/expirer.h"
@@ -110,17 +111,17 @@ constexpr size_t kSmallReadPointsMax = 256;
 // unindexed vectors of a load (AdmissionControl::Options::unindexed_count_target).
 constexpr uint64_t kSmallReadWorkMax = 8'000'000;
 
-// Returns the search's ef: the query's own value if set, otherwise the vector field's default. The
-// default sent in the request takes precedence over the one in `collection`, because the setting
-// may have changed since the shard was created.
-uint32_t EfOf(const CollectionConfig& collection, const cluster::SearchRequest& request,
-              const SearchQuery& query) {
-  if (query.params.ef() != 0) return query.params.ef();
-  const auto vector = FindVectorConfig(collection, query.vector_name);
-  if (!vector.ok()) return 0;
-  const auto number = static_cast<size_t>(*vector - collection.vectors.data());
-  return number < request.ef_search.size() ? request.ef_search[number]
-                                           : (*vector)->index.ef_search();
+// Returns the effort that the query asks of one of `shard_count` shards. The `ef_search` in the
+// request takes precedence over the one in `collection`, which may be out of date.
+index::Effort RequestedEffort(const CollectionConfig& collection,
+                              const cluster::SearchRequest& request, const SearchQuery& query,
+                              uint32_t shard_count) {
+  const VectorConfig* const field = FindVectorField(collection.vectors, query.vector_name);
+  if (field == nullptr) return {.ef = 1};  // The search will be rejected.
+  const auto number = static_cast<size_t>(field - collection.vectors.data());
+  const uint32_t ef_search =
+      number < request.ef_search.size() ? request.ef_search[number] : field->index.ef_search();
+  return shard::ResolveEffort(query.params, ef_search, shard_count);
 }
 
 bool IsSmall(const cluster::SearchRequest& request, const CollectionConfig& collection) {
@@ -128,11 +129,12 @@ bool IsSmall(const cluster::SearchRequest& request, const CollectionConfig& coll
   for (const SearchQuery& query : request.queries) {
     if (query.params.exact() || query.examples.has_value() || !query.filter.empty()) return false;
     if (query.params.ignore_quantization() || query.params.oversampling() > 1) return false;
-    if (query.params.recall() != 0) candidates += kSmallSearchCandidatesMax / 4;
     // The cost of a sparse or text search depends on its posting lists, not on k.
     if (!query.indices.empty() || query.text.has_value()) return false;
-    candidates += std::max(query.k, query.params.ef());
-    if (query.params.ef() == 0) candidates += EfOf(collection, request, query);
+    const index::Effort effort = RequestedEffort(collection, request, query, /*shard_count=*/1);
+    // A search with a recall target may grow to several times its first width.
+    candidates +=
+        std::max<uint64_t>(query.k, effort.ef != 0 ? effort.ef : 4 * effort.Width(query.k));
   }
   return candidates <= kSmallSearchCandidatesMax;
 }
@@ -810,11 +812,10 @@ void RequestHandler::Search(cluster::SearchRequest request,
     for (const SearchQuery& query : r.queries) {
       SearchExplanation* const explanation =
           has_explain ? &response.explanations.emplace_back() : nullptr;
-      limits.ef = EfOf(*hosted.collection, r, query);
-      RecallMonitor::Observation observed{hosted.info.id, r.client, &query, &limits};
-      limits.choose_ef = [recall, &observed](const shard::DenseSearchFacts& facts) {
-        return recall->ChooseEf(facts, &observed);
-      };
+      const RecallMonitor::Observation observed{
+          hosted.info.id, &query, limits.tenant, limits.shard_count,
+          RequestedEffort(*hosted.collection, r, query, limits.shard_count)};
+      limits.effort = recall->EffortOf(observed);
       VECTRON_ASSIGN_OR_RETURN(auto hits, reader.Search(query, r.select, limits, explanation));
       for (const ScoredRecord& hit : hits) {
         limits.bytes_max -= std::min(limits.bytes_max, ContentBytes(hit.record));

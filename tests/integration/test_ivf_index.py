@@ -1,7 +1,5 @@
 """The index beyond memory (ADR 96), and recall targets (ADR 97)."""
 
-import time
-
 import grpc
 import numpy as np
 import pytest
@@ -228,28 +226,24 @@ def test_graph_that_no_longer_fits_is_replaced_at_startup(make_server, grpc_api)
 @pytest.mark.parametrize("kind", ["hnsw", "ivf"])
 def test_effort_follows_the_recall_target(make_server, kind):
     server = make_server(env=SMALL_THRESHOLDS).start()
-    rows = make_rows(3_000, 24, 1, rank=24)
-    create(server, 24, hnsw_config={"kind": kind, "m": 4, "recall": 0.8})
+    # Easy data exceeds any target, and IVF needs more dimensions than this graph to find it hard.
+    size = 128 if kind == "ivf" else 24
+    rows = make_rows(3_000, size, 1, rank=size)
+    create(server, size, hnsw_config={"kind": kind, "m": 4, "recall": 0.8})
     upsert(server, rows)
     wait_for_index(server, kind, "pinned")
 
     def ef(**params):
         return search(server, rows[0], params=params)[1]["ef"]
 
-    starting_ef = ef()
-    seeds = iter(range(2, 10_000))
-
-    def teach():
-        recall(server, rows, make_rows(100, 24, next(seeds), rank=24), kind)
-        return ef() != starting_ef
-
-    wait_until(teach, "the first samples", **SLOW)
-    # A replica learns from a few dozen more each second.
-    for _ in range(6):
-        teach()
-        time.sleep(1)
+    # Stored vectors are easy queries, and the threshold leaves no hit. Neither lowers the effort.
+    first_ef = ef()
+    for row in rows[:200]:
+        search(server, row)
+        search(server, row, score_threshold=2)
+    assert ef() >= first_ef
     assert ef(recall=0.5) <= ef() < ef(recall=0.99)
-    held_out = make_rows(300, 24, 10_000, rank=24)
+    held_out = make_rows(300, size, 10_000, rank=size)
     assert 0.75 <= recall(server, rows, held_out, kind) < 0.97
     assert recall(server, rows, held_out, kind, params={"recall": 0.98}) >= 0.95
     assert ef(hnsw_ef=33) == 33

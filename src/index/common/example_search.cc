@@ -123,7 +123,6 @@ class ExampleSearch {
                              std::vector<Hit>* candidates) {
     SearchOptions nearby_options = options_;
     nearby_options.k = count;
-    nearby_options.ef = std::max(options_.ef, nearby_options.k);
     nearby_options.after.reset();
     nearby_options.label_less = nullptr;
     VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> hits, index_.Search(vector, nearby_options));
@@ -138,7 +137,7 @@ class ExampleSearch {
   // Replaces scored_ with the exact scores of its best candidates.
   Status RescoreBest() {
     constexpr size_t kRescoredPerHit = 3;
-    const size_t count = std::min(scored_.size(), options_.ef + kRescoredPerHit * options_.k);
+    const size_t count = std::min(scored_.size(), options_.Width() + kRescoredPerHit * options_.k);
     std::nth_element(scored_.begin(), scored_.begin() + static_cast<ptrdiff_t>(count),
                      scored_.end(), order_);
     std::vector<Hit> best;

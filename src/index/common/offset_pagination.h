@@ -33,7 +33,8 @@ auto SearchPages(uint32_t page_size, const SearchOptions& options, Find&& find,
   VECTRON_ASSIGN_OR_RETURN(auto hits, find(step));
   for (bool has_more = hits.size() == step.k; has_more && hits.size() < options.k;) {
     step.k *= kPageSearchGrowth;
-    step.ef = std::max({options.ef, kLaterPageEfMin, step.k + step.k / 2});
+    step.effort = options.effort.AtLeast(std::max(kLaterPageEfMin, step.k + step.k / 2),
+                                         step.ShareOf(step.k));
     VECTRON_ASSIGN_OR_RETURN(auto next_hits, find(step));
     has_more = next_hits.size() == step.k;
     for (auto& hit : next_hits) {

@@ -4,6 +4,7 @@
 #include <functional>
 #include <optional>
 
+#include "index/common/effort.h"
 #include "model/collection.h"
 
 struct roaring_bitmap_s;  // CRoaring's roaring_bitmap_t
@@ -48,8 +49,13 @@ enum class FilterPlan {
 };
 
 struct SearchOptions {
-  uint32_t k = 10;     // >= 1
-  uint32_t ef = 64;    // Beam width. Raised to k if smaller.
+  // Returns how many of the `count` nearest neighbors in the collection this shard has on average.
+  size_t ShareOf(size_t count) const { return (count + shard_count - 1) / shard_count; }
+  // Returns the beam width that corresponds to `effort`. A graph search raises it to k.
+  uint32_t Width() const { return effort.Width(ShareOf(k)); }
+
+  uint32_t k = 10;  // >= 1
+  Effort effort = {.ef = 64};
   bool exact = false;  // Scan every vector instead of searching the graph.
   // Number of shards that the request searches (>= 1). Each gets an equal share of
   // HnswOptions::full_scan_threshold_components, so adding shards does not add to the cost of

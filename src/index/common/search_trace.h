@@ -25,9 +25,15 @@ class SearchTrace {
   uint64_t rescored_count() const { return rescored_count_; }
   // Returns the number of full vectors that were read from the index's VectorSource.
   uint64_t vector_read_count() const { return vector_read_count_; }
+  // Returns the beam width that corresponds to the work of the last search if it had a recall
+  // target, and otherwise 0.
+  uint32_t reached_width() const { return reached_width_; }
 
   static void SetPlan(const char* plan) {
     if (current_ != nullptr) current_->plan_ = plan;
+  }
+  static void SetReachedWidth(uint32_t width) {
+    if (current_ != nullptr) current_->reached_width_ = width;
   }
   static void AddCompared(uint64_t count) {
     if (current_ != nullptr) current_->compared_count_ += count;
@@ -47,6 +53,7 @@ class SearchTrace {
   uint64_t compared_count_ = 0;
   uint64_t rescored_count_ = 0;
   uint64_t vector_read_count_ = 0;
+  uint32_t reached_width_ = 0;
 };
 
 }  // namespace vectron::index

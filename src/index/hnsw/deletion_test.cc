@@ -152,7 +152,7 @@ TEST(Deletion, ConsolidatesDeletedClusterThatObstructsSearches) {
     EXPECT_EQ(index->Stats().deleted_count, deleted);
 
     options = {};
-    options.ef = 10;
+    options.effort = {.ef = 10};
     const std::vector<Hit> nearest_live(nearest.end() - 10, nearest.end());
     for (int i = 0; i < 5; ++i) {
       EXPECT_EQ(SearchOrDie(*index, vectors[deleted], options), nearest_live);

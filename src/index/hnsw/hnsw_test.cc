@@ -129,7 +129,7 @@ TEST_P(IndexConfigTest, FiltersAtEverySelectivity) {
     size_t found = 0;
     for (const auto& query : ClusteredVectors(30, 24, 2)) {
       SearchOptions options;
-      options.ef = 128;
+      options.effort = {.ef = 128};
       options.filter = [&](Slot slot) { return slot % modulus == 0; };
       const auto hits = SearchOrDie(*index, query, options);
       options.exact = true;
@@ -380,11 +380,11 @@ TEST(Index, EfBelowKIsRaisedToK) {
   for (const auto& query : ClusteredVectors(20, 16, 2)) {
     SearchOptions options;
     options.k = 50;
-    options.ef = 50;
+    options.effort = {.ef = 50};
     const auto hits = SearchOrDie(*index, query, options);
     EXPECT_EQ(hits.size(), 50u);
     for (const uint32_t ef : {0u, 1u, 49u}) {
-      options.ef = ef;
+      options.effort = {.ef = ef};
       EXPECT_EQ(SearchOrDie(*index, query, options), hits) << ef;
     }
   }
@@ -476,7 +476,7 @@ TEST(Index, BreaksTiesAtKthResultByLabel) {
            {std::pair(10u, 10u), {10u, 12u}, {10u, 64u}, {50u, 64u}, {100u, 64u}, {200u, 200u}}) {
         SearchOptions options;
         options.k = k;
-        options.ef = ef;
+        options.effort = {.ef = ef};
         options.label_less = std::less<>();
         const auto found = SearchOrDie(*index, same, options);
         options.exact = true;
@@ -521,7 +521,7 @@ TEST(Index, CancellationAbortsSearch) {
     Budget budget({.cancelled = &cancelled});
     const BudgetScope scope(&budget);
     SearchOptions options;
-    options.ef = 1000;
+    options.effort = {.ef = 1000};
     options.exact = exact;
     EXPECT_EQ(SearchOrDie(*index, query, options).size(), options.k);
     // Cancel in mid-search from the filter, which runs on the searching thread.
@@ -564,7 +564,7 @@ TEST(Index, SingleThreadedBuildIsDeterministic) {
   }
   for (const auto& query : ClusteredVectors(50, 16, 2)) {
     SearchOptions options;
-    options.ef = 10;
+    options.effort = {.ef = 10};
     EXPECT_EQ(SearchOrDie(*a, query, options), SearchOrDie(*b, query, options));
   }
 }

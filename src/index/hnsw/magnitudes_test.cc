@@ -52,7 +52,7 @@ class Magnitudes : public ::testing::TestWithParam<MagnitudeCase> {
     const auto rounding = [&](double x) {
       return metric == Metric::kCosine ? 1e-6 : std::abs(x) * 1e-4;
     };
-    const auto hits = SearchOrDie(index, query, {.k = kK, .ef = 100});
+    const auto hits = SearchOrDie(index, query, {.k = kK, .effort = {.ef = 100}});
     EXPECT_EQ(hits.size(), kK);
     size_t found = 0;
     for (size_t i = 0; i < hits.size(); ++i) {

@@ -32,7 +32,7 @@ Vectors RowsOf(const SyntheticDataset& data) {
 size_t CountMissed(const Hnsw& index, const Vectors& vectors, uint32_t ef) {
   size_t missed_count = 0;
   for (const auto& vector : vectors) {
-    SearchOptions options{.k = 1, .ef = ef};
+    SearchOptions options{.k = 1, .effort = {.ef = ef}};
     const auto found = SearchOrDie(index, vector, options);
     options.exact = true;
     missed_count +=
@@ -48,7 +48,7 @@ double RecallOf(const Hnsw& index, const SyntheticDataset& data, uint32_t ef) {
   for (size_t i = 0; i < count; ++i) {
     const std::vector<float> query(data.Query(i).begin(), data.Query(i).end());
     const auto exact = SearchOrDie(index, query, {.k = data.k, .exact = true});
-    for (const Hit& hit : SearchOrDie(index, query, {.k = data.k, .ef = ef})) {
+    for (const Hit& hit : SearchOrDie(index, query, {.k = data.k, .effort = {.ef = ef}})) {
       found += hit.distance <= exact.back().distance;
     }
   }

@@ -194,7 +194,7 @@ double Recall(const Hnsw& index, const Vectors& queries, uint32_t ef) {
   size_t found = 0;
   for (const auto& query : queries) {
     SearchOptions options;
-    options.ef = ef;
+    options.effort = {.ef = ef};
     const auto hits = testing::SearchOrDie(index, query, options);
     options.exact = true;
     const float last = testing::SearchOrDie(index, query, options).back().distance;

@@ -101,7 +101,7 @@ TEST_P(Stress, AllOperationsRunConcurrently) {
     threads.Add("search", [&, random = std::make_shared<Random>(i)] {
       SearchOptions search;
       search.exact = random->Below(10) == 0;
-      search.ef = 32;
+      search.effort = {.ef = 32};
       if (random->Below(4) == 0) search.filter = [](Slot slot) { return slot % 3 == 0; };
       const auto hits = SearchOrDie(*index, vector_of(random->Below(4000)), search);
       for (size_t h = 1; h < hits.size(); ++h) {

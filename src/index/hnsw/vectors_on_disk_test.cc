@@ -159,7 +159,7 @@ TEST_F(VectorsOnDisk, DuplicateOfADeletedVectorHasExactDistance) {
   Add(*index, {vectors[7]}, 100);
   index->Delete(slots[7]);
   const auto loaded = Reload(*index, OnDiskOptions());
-  const std::vector<Hit> hits = SearchOrDie(*loaded, vectors[7], {.k = 100, .ef = 100});
+  const std::vector<Hit> hits = SearchOrDie(*loaded, vectors[7], {.k = 100, .effort = {.ef = 100}});
   EXPECT_EQ(hits.front().label, 100u);
   EXPECT_EQ(hits.front().distance, 0);
 }
@@ -242,7 +242,7 @@ TEST_F(VectorsOnDisk, LowBitCodesBoundTheReadsOfInsertionsDeletionsAndSearches) 
   const auto measure = [&](const std::vector<float>& query) {
     const uint64_t before = source_->read_count;
     const SearchTrace trace;
-    SearchOrDie(*index, query, {.ef = 20});
+    SearchOrDie(*index, query, {.effort = {.ef = 20}});
     EXPECT_EQ(trace.vector_read_count(), source_->read_count - before);
     EXPECT_LE(trace.vector_read_count(), trace.rescored_count());
     EXPECT_LT(trace.rescored_count(), 1000u);
@@ -269,7 +269,8 @@ TEST_F(VectorsOnDisk, LowBitCodesBoundTheReadsOfScansAndRecommendations) {
     EXPECT_GE(std::count_if(hits.begin(), hits.end(), is_exact), 9);
   };
   for (size_t i = 0; i < 10; ++i) {
-    SearchOptions search{.k = 10, .ef = 100, .filter = [](Slot slot) { return slot % 2 == 0; }};
+    SearchOptions search{
+        .k = 10, .effort = {.ef = 100}, .filter = [](Slot slot) { return slot % 2 == 0; }};
     SearchOptions exact = search;
     exact.exact = true;
     const ExampleScoring scoring{.kind = ExampleScoring::Kind::kBestScore,
@@ -295,7 +296,8 @@ TEST_F(VectorsOnDisk, LowBitCodesBoundTheReadsIfAllScoresTie) {
   const auto index = testing::CreateOrDie(options);
   Add(*index, ClusteredVectors(kDiskCount, kDiskDimension, 1, 30));
   const SearchTrace trace;
-  EXPECT_EQ(SearchOrDie(*index, std::vector<float>(kDiskDimension), {.ef = 20}).size(), 10u);
+  EXPECT_EQ(SearchOrDie(*index, std::vector<float>(kDiskDimension), {.effort = {.ef = 20}}).size(),
+            10u);
   EXPECT_LT(trace.rescored_count(), kDiskCount * 2 / 3);
 }
 

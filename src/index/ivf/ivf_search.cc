@@ -1,5 +1,6 @@
 #include "index/ivf/ivf_search.h"
 
+#include <absl/container/flat_hash_map.h>
 #include <absl/container/flat_hash_set.h>
 
 #include <algorithm>
@@ -18,19 +19,19 @@
 namespace vectron::index {
 namespace {
 
-// A search sees this many codes, times ef and the root of the scope's size. So an ef gives a
-// similar recall at all sizes.
-constexpr double kCodesPerEffort = 0.4;
-// A search reads twice as many lists if the last half had this share of the hits. So it is slower
-// on data without clusters, instead of less accurate. A low ef asks for speed, and limits that.
-constexpr double kGrowthMax = 16;
-constexpr double kEfPerGrowth = 4;
-constexpr double kLateShareMin = 0.1;
+// A search reads at least this many codes, times the beam width of its effort and the square root
+// of the scope's size. So a width gives a similar recall at all sizes, and about that of the graph.
+constexpr double kCodesPerWidth = 0.6;
+// A client that sets a beam width expects bounded work. It gets at most this many times the
+// minimum.
+constexpr double kWidthGrowthMax = 10;
+// A search reads about this many vectors at most to order those that tie with its last hit.
+constexpr size_t kTiedCountMax = 65'536;
 // These bound the memory of a search. The reads of a batch overlap.
 constexpr size_t kChunksPerBatch = 256;
 constexpr size_t kVectorBatchBytes = 512 << 10;
-// A point is taken to be on an earlier page if its estimate is this many errors before the cursor.
-constexpr double kCursorErrors = 4;
+// An estimate is almost never off by more than this many times its standard error.
+constexpr double kErrorsMax = 4;
 
 uint64_t SizeOf(const IvfScope& scope) {
   return std::min(scope.vector_count, scope.selected ? scope.selected->size() : UINT64_MAX);
@@ -177,9 +178,9 @@ class IvfSearch {
 
   StatusOr<std::vector<Hit>> Scan() {
     SearchTrace::SetPlan("scan");
-    VECTRON_RETURN_IF_ERROR(
-        ReadAllVectors(state_, scope_,
-                       [this](Number number, const float* vector) { return Add(number, vector); }));
+    VECTRON_RETURN_IF_ERROR(ReadAllVectors(
+        state_, scope_,
+        [this](Number number, const float* vector) { return Add(HitOf(number, vector)); }));
     return Finish();
   }
 
@@ -190,21 +191,28 @@ class IvfSearch {
     std::vector<float> row(space_.row_size());
     space_.MakeRow(exact_.scale().vector().data(), row.data());
     Probe probe(&space_, row.data());
-    const double effort = std::max(options_.ef, options_.k);
-    optimism_ = options_.ignore_codes ? kCursorErrors : 1 + std::log2(effort) / 5;
+    const double width = std::max(width_, options_.k);
+    optimism_ = options_.ignore_codes ? kErrorsMax : 1.2 + std::log2(width) / 5;
     // Many points are too near to a cursor to tell on which side they are.
     constexpr size_t kCursorFactor = 16;
-    candidate_count_max_ =
-        static_cast<size_t>(std::max<double>(4 * effort + 64, 2 * RescoredMin())) *
-        (options_.after.has_value() ? kCursorFactor : 1);
-    const double size = static_cast<double>(SizeOf(scope_));
-    const double wanted = std::max(kCodesPerEffort * options_.ef * std::sqrt(size), 4 * effort);
+    candidate_count_max_ = static_cast<size_t>(std::max(8 * width + 64, 2 * RescoredMin())) *
+                           (options_.after.has_value() ? kCursorFactor : 1);
     for (;; candidate_count_max_ *= 4) {
       MemoryCharge memory;
       VECTRON_RETURN_IF_ERROR(memory.Add(std::min<size_t>(candidate_count_max_, SizeOf(scope_)) *
                                          4 * sizeof(Candidate)));
-      VECTRON_ASSIGN_OR_RETURN(const bool has_dropped_hits, FindHits(probe, wanted));
-      if (!has_dropped_hits || (hits_.size() == options_.k && !options_.after)) return Finish();
+      VECTRON_RETURN_IF_ERROR(FindHits(probe));
+      if (seeks_ties_) VECTRON_RETURN_IF_ERROR(FindTies(probe));
+      const bool has_ties = options_.label_less && CountTies() > 1 && CountTies() < kTiedCountMax;
+      if (has_ties && !seeks_ties_) {
+        // Equal vectors have equal estimates, so one unlucky estimate could hide many of them.
+        optimism_ = kErrorsMax;
+        seeks_ties_ = true;
+        continue;
+      }
+      const bool needs_all_candidates = hits_.size() < options_.k || options_.after.has_value() ||
+                                        (has_ties && candidate_count_max_ < kTiedCountMax);
+      if (!needs_all_candidates || dropped_bound_ >= threshold_) return Finish();
     }
   }
 
@@ -213,41 +221,95 @@ class IvfSearch {
     bool operator<(const Candidate& other) const { return bound < other.bound; }
 
     double bound;  // The lowest likely value of its measure.
+    double estimate;
     Number number;
-    int round;
+    double position;  // The value of `code_count_` after its list.
+  };
+  // Chunks whose codes are read together.
+  struct ChunkBatch {
+    struct List {
+      double product;  // See Probe::ProductWith.
+      double position;
+    };
+    std::vector<IvfChunkRef> refs;
+    std::vector<List> lists;  // For each of `refs`.
   };
 
-  // Returns whether a candidate that was dropped for lack of room may be a hit.
-  StatusOr<bool> FindHits(Probe& probe, double wanted) {
+  bool HasReadAllLists() const { return visited_.size() == tree_.totals().list_count; }
+
+  // Reads lists, starting with the nearest, until the StoppingRule is met and there are k hits.
+  Status FindHits(Probe& probe) {
     candidates_.clear();
     visited_.clear();
     next_list_ = 0;
+    code_count_ = 0;
     dropped_bound_ = HUGE_VAL;
-    const double total_max = wanted * std::clamp(options_.ef / kEfPerGrowth, 1.0, kGrowthMax);
-    double total = wanted / 2;
-    VECTRON_RETURN_IF_ERROR(ScanLists(probe, total, /*round=*/0));
-    for (int round = 1;; ++round) {
-      const double next = total < total_max ? std::min(2 * total, total_max) : 2 * total;
-      VECTRON_RETURN_IF_ERROR(ScanLists(probe, next - total, round));
-      total = next;
+    const bool has_target = options_.effort.recall != 0;
+    const double codes_per_width = kCodesPerWidth * std::sqrt(static_cast<double>(SizeOf(scope_)));
+    double wanted = std::max(codes_per_width * width_, 4.0 * std::max(width_, options_.k));
+    const double wanted_max =
+        has_target ? codes_per_width * StoppingRule::kWidthMax : kWidthGrowthMax * wanted;
+    while (!HasReadAllLists()) {
+      VECTRON_RETURN_IF_ERROR(ScanLists(probe, wanted - code_count_));
+      const double needed = std::min(CodeCountToStop(), wanted_max);
+      // Each round waits for the disk, so it must not be tiny.
+      wanted = std::clamp(needed, 1.25 * code_count_, 2 * code_count_);
+      if (code_count_ < needed && !HasReadAllLists()) continue;
       VECTRON_RETURN_IF_ERROR(Rescore());
-      const bool is_done = hits_.size() == options_.k &&
-                           (total >= total_max || CountHitsOf(round) < kLateShareMin * options_.k);
-      if (is_done || visited_.size() == tree_.totals().list_count)
-        return dropped_bound_ < threshold_;
+      if (hits_.size() == options_.k) break;
+      wanted = 2 * code_count_;
     }
+    if (has_target)
+      SearchTrace::SetReachedWidth(static_cast<uint32_t>(std::ceil(code_count_ / codes_per_width)));
+    return OkStatus();
   }
 
-  // Returns the number of hits that were first seen in `round`.
-  double CountHitsOf(int round) const {
-    absl::flat_hash_set<Number> numbers;
-    for (const Hit& hit : hits_) numbers.insert(hit.label);
+  // Returns the number of codes at which the StoppingRule is met if no better candidate appears.
+  double CodeCountToStop() {
+    // A vector is in two lists, so it may be a candidate twice.
+    const size_t count = std::min(candidates_.size(), 2 * rule_.watched_count);
+    const auto by_estimate = [cursor = CursorMeasure()](const Candidate& a, const Candidate& b) {
+      return std::pair(a.estimate < cursor, a.estimate) <
+             std::pair(b.estimate < cursor, b.estimate);
+    };
+    if (!InterruptibleSort(&candidates_, by_estimate, count)) return 0;
+    absl::flat_hash_map<Number, double> first_positions;
+    first_positions.reserve(rule_.watched_count);
     for (const Candidate& candidate : candidates_) {
-      if (candidate.round < round) numbers.erase(candidate.number);
+      if (const auto found = first_positions.find(candidate.number);
+          found != first_positions.end()) {
+        found->second = std::min(found->second, candidate.position);
+      } else if (first_positions.size() < rule_.watched_count) {
+        first_positions.emplace(candidate.number, candidate.position);
+      }
     }
-    size_t count = 0;
-    for (const Candidate& candidate : candidates_) count += numbers.erase(candidate.number);
-    return static_cast<double>(count);
+    const size_t early_count = rule_.watched_count - rule_.late_count_max;
+    if (first_positions.size() < early_count) return HUGE_VAL;
+    std::vector<double> positions;
+    for (const auto& [number, position] : first_positions) positions.push_back(position);
+    const auto last_early = positions.begin() + static_cast<ptrdiff_t>(early_count - 1);
+    std::nth_element(positions.begin(), last_early, positions.end());
+    return StoppingRule::kLateFactor * *last_early;
+  }
+
+  // Returns the number of rescored vectors that have the score of the k-th hit.
+  size_t CountTies() const {
+    if (hits_.size() < options_.k) return 0;
+    const float score = order_.Score(hits_.back());
+    return static_cast<size_t>(
+        std::count_if(rescored_.begin(), rescored_.end(),
+                      [&](const auto& entry) { return entry.second == score; }));
+  }
+
+  // Reads further lists for as long as they have vectors that tie with the k-th hit.
+  Status FindTies(Probe& probe) {
+    for (size_t known_count = 0; !HasReadAllLists();) {
+      const size_t count = CountTies();
+      if (count == std::exchange(known_count, count) || count >= kTiedCountMax) break;
+      VECTRON_RETURN_IF_ERROR(ScanLists(probe, code_count_ / 2));
+      VECTRON_RETURN_IF_ERROR(Rescore());
+    }
+    return OkStatus();
   }
 
   Probe::Measure measure() const {
@@ -262,12 +324,15 @@ class IvfSearch {
   static double SlackOf(double measure) { return 1e-6 * std::abs(measure); }
   double RescoredMin() const {
     const double count = std::max(double{options_.oversampling} * options_.k,
-                                  options_.ignore_codes ? 2.0 * options_.ef : 0);
+                                  options_.ignore_codes ? 2.0 * width_ : 0);
     return std::min(count, static_cast<double>(SizeOf(scope_)));
   }
 
-  Status Add(Number number, const float* vector) {
-    const Hit hit{0, exact_.ScaledDistanceTo(vector), number};
+  Hit HitOf(Number number, const float* vector) const {
+    return {0, exact_.ScaledDistanceTo(vector), number};
+  }
+
+  Status Add(const Hit& hit) {
     if (order_.IsAfterCursor(hit)) hits_.push_back(hit);
     return hits_.size() / 2 > options_.k + size_t{64} ? TrimHits() : OkStatus();
   }
@@ -290,7 +355,8 @@ class IvfSearch {
         if (!is_in_scope_(batch->numbers[i])) continue;
         SearchTrace::AddCompared(1);
         VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::DistanceCost(space_.dimension())));
-        VECTRON_RETURN_IF_ERROR(Add(batch->numbers[i], &batch->values[i * space_.dimension()]));
+        VECTRON_RETURN_IF_ERROR(
+            Add(HitOf(batch->numbers[i], &batch->values[i * space_.dimension()])));
       }
     }
     return OkStatus();
@@ -305,17 +371,17 @@ class IvfSearch {
     return static_cast<double>(count);
   }
 
-  // Adds the candidates among `wanted` more points of the scope, or all that are left.
-  Status ScanLists(Probe& probe, double wanted, int round) {
+  // Adds the candidates among `wanted` more codes of the scope, or all that are left.
+  Status ScanLists(Probe& probe, double wanted) {
     const auto list_count = static_cast<double>(tree_.totals().list_count);
     const double per_list = 2 * static_cast<double>(SizeOf(scope_)) / list_count;
-    std::vector<IvfChunkRef> refs;
-    std::vector<double> products;  // For each of `refs`.
-    while (wanted > 0 && visited_.size() < tree_.totals().list_count) {
+    double end = code_count_ + std::max(wanted, 1.0);
+    ChunkBatch batch;
+    while (code_count_ < end && !HasReadAllLists()) {
       if (next_list_ == nearest_.size()) {
-        // The first ranking is for two rounds.
+        // Ranks more lists than this round needs, because another one may follow.
         const double count =
-            std::max(2.2 * wanted / per_list + 4, 3.0 * static_cast<double>(next_list_));
+            std::max(1.5 * wanted / per_list + 4, 3.0 * static_cast<double>(next_list_));
         nearest_ = tree_.Nearest(probe, IvfTree::Purpose::kSearch, 0,
                                  static_cast<size_t>(std::min(count, list_count)));
         next_list_ = 0;
@@ -326,19 +392,19 @@ class IvfSearch {
       const double in_scope = visited_.insert(match.id).second ? CountInScope(list) : 0;
       if (in_scope == 0) continue;
       // Lists of equal vectors have equal keys. However many there are, they must hide no others.
-      if (next_list_ == 1 || match.key != nearest_[next_list_ - 2].key) wanted -= in_scope;
-      AppendChunkRefs(list, &refs);
-      products.resize(refs.size(), match.product);
-      if (refs.size() < kChunksPerBatch && wanted > 0) continue;
-      VECTRON_RETURN_IF_ERROR(Estimate(probe, refs, products, round));
-      wanted += static_cast<double>(std::exchange(earlier_count_, 0));
+      if (next_list_ == 1 || match.key != nearest_[next_list_ - 2].key) code_count_ += in_scope;
+      AppendChunkRefs(list, &batch.refs);
+      batch.lists.resize(batch.refs.size(), {match.product, code_count_});
+      if (batch.refs.size() < kChunksPerBatch && code_count_ < end) continue;
+      VECTRON_RETURN_IF_ERROR(Estimate(probe, std::exchange(batch, {})));
+      end += static_cast<double>(std::exchange(earlier_count_, 0));
     }
-    return Estimate(probe, refs, products, round);
+    return Estimate(probe, batch);
   }
 
-  // Adds to the candidates, and clears both vectors.
-  Status Estimate(Probe& probe, std::vector<IvfChunkRef>& refs, std::vector<double>& products,
-                  int round) {
+  // Adds to the candidates.
+  Status Estimate(Probe& probe, const ChunkBatch& batch) {
+    const std::vector<IvfChunkRef>& refs = batch.refs;
     VECTRON_ASSIGN_OR_RETURN(const std::vector<PagePtr> codes,
                              ReadChunks(tree_.context(), *scope_.source, refs, Caching::kFill));
     const double cursor = CursorMeasure();
@@ -347,19 +413,21 @@ class IvfSearch {
         __builtin_prefetch(codes[r + 1]->data() + at, 0, 2);
       const IvfNode& list = *refs[r].node;
       const auto& [values, errors] =
-          probe.Estimate(measure(), *list.centroid, products[r], codes[r]);
+          probe.Estimate(measure(), *list.centroid, batch.lists[r].product, codes[r]);
       SearchTrace::AddCompared(values.size());
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + codes[r]->size() / 8));
-      const double limit = std::min(dropped_bound_, threshold_);
+      // The errors leave out rounding. That matters in a list of equal vectors, where they are 0.
+      const double rounding =
+          seeks_ties_ || options_.after ? 2e-5 * probe.norm() * list.centroid->norm() : 0;
       for (size_t i = 0; i < values.size(); ++i) {
-        const double bound = values[i] - optimism_ * errors[i];
-        if (!(bound < limit)) continue;
+        const double bound = values[i] - optimism_ * errors[i] - rounding;
+        if (!(bound < dropped_bound_)) continue;
         const Number number = list.members[refs[r].first_member + i].number();
         if (!is_in_scope_(number)) continue;
-        if (values[i] + kCursorErrors * errors[i] < cursor) {
+        if (values[i] + kErrorsMax * errors[i] + rounding < cursor) {
           ++earlier_count_;
         } else {
-          candidates_.push_back({bound, number, round});
+          candidates_.push_back({bound, values[i], number, batch.lists[r].position});
         }
       }
       if (candidates_.size() / 2 <= candidate_count_max_) continue;
@@ -368,8 +436,6 @@ class IvfSearch {
       dropped_bound_ = std::min(dropped_bound_, end->bound);
       candidates_.erase(end, candidates_.end());
     }
-    refs.clear();
-    products.clear();
     return OkStatus();
   }
 
@@ -397,13 +463,16 @@ class IvfSearch {
       for (; next < candidates_.size() && numbers.size() < round_size; ++next) {
         const Number number = candidates_[next].number;
         if (candidates_[next].bound > threshold_ && rescored_.size() >= rescored_min) break;
-        if (rescored_.insert(number).second) numbers.push_back(number);
+        if (rescored_.try_emplace(number, NAN).second) numbers.push_back(number);
       }
       if (numbers.empty()) return OkStatus();
       SearchTrace::AddRescored(numbers.size());
       VECTRON_RETURN_IF_ERROR(
-          ReadVectors(space_, *scope_.source, numbers,
-                      [this](Number number, const float* vector) { return Add(number, vector); }));
+          ReadVectors(space_, *scope_.source, numbers, [this](Number number, const float* vector) {
+            const Hit hit = HitOf(number, vector);
+            rescored_[number] = order_.Score(hit);
+            return Add(hit);
+          }));
     }
   }
 
@@ -415,10 +484,17 @@ class IvfSearch {
   const SearchOptions& options_;
   const ExactQuery exact_;
   const HitOrder order_;
+  const size_t share_of_k_ = std::min<size_t>(options_.ShareOf(options_.k), SizeOf(scope_));
+  const double recall_ = options_.effort.Recall(share_of_k_);
+  const StoppingRule rule_{recall_, share_of_k_};
+  // The beam width with which a graph would reach that recall.
+  const uint32_t width_ = std::max(Effort{.recall = recall_}.Width(share_of_k_),
+                                   options_.effort.recall == 0 ? options_.effort.ef : 0);
   const double live_share_ =
       std::min(1.0, static_cast<double>(scope_.vector_count) /
                         static_cast<double>(std::max<uint64_t>(tree_.totals().vector_count, 1)));
 
+  bool seeks_ties_ = false;
   double optimism_ = 0;  // A candidate's bound is this many errors below its estimate.
   size_t candidate_count_max_ = 0;
   std::vector<Candidate> candidates_;
@@ -428,8 +504,9 @@ class IvfSearch {
   size_t next_list_ = 0;  // In `nearest_`.
   absl::flat_hash_set<IvfNodeId> visited_;
   size_t earlier_count_ = 0;  // Members that were skipped for being before the cursor.
-  absl::flat_hash_set<Number> rescored_;
-  std::vector<Hit> hits_;  // With scaled distances.
+  double code_count_ = 0;  // The codes of the scope in `visited_`, which measure the work so far.
+  absl::flat_hash_map<Number, float> rescored_;  // The scores of the vectors that were read.
+  std::vector<Hit> hits_;                        // With scaled distances.
 };
 
 class IvfExampleIndex final : public ExampleIndex {
@@ -501,7 +578,7 @@ StatusOr<std::vector<Hit>> SearchIvf(const IvfState& state, const IvfScope& scop
   if (SizeOf(scope) == 0) return std::vector<Hit>();
   ScopeTest is_in_scope(scope);
   IvfSearch search(state, scope, is_in_scope, query, options);
-  if (options.exact || IsTiny(state, scope)) return search.Scan();
+  if ((options.exact && !options.effort.is_reference) || IsTiny(state, scope)) return search.Scan();
   VECTRON_RETURN_IF_ERROR(is_in_scope.Prepare());
   return search.Run();
 }

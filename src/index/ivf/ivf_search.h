@@ -38,10 +38,12 @@ struct IvfScope {
 // Like Hnsw::Search. The labels of the hits are numbers, and their distances are always
 // exact. Ignores the options that refer to slots or to the graph.
 //
-// It reads the nearest lists until it has seen a number of points of the scope that is proportional
-// to `options.ef` and to the root of the scope's size. It then reads the vectors whose estimates
-// could be among the best. It reads as many lists again for as long as the last half of them has
-// improved the result. If the scope is tiny, or with `options.exact`, it reads all vectors.
+// It translates `options.effort` into a recall target, and reads the nearest lists until the
+// StoppingRule for that target is met. It then reads the vectors whose estimates could be among the
+// best. If the scope is tiny, or with `options.exact`, it reads all vectors.
+//
+// If the last hit ties with other vectors and `options.label_less` is set, it reads all of those to
+// choose among them, but stops at about 65,000.
 StatusOr<std::vector<Hit>> SearchIvf(const IvfState& state, const IvfScope& scope,
                                      std::span<const float> query, const SearchOptions& options);
 

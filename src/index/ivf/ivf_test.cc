@@ -118,6 +118,9 @@ class IvfTest : public ::testing::Test {
   // Compares with distances in doubles. Fails unless the searches use the lists, and read few
   // vectors.
   double Recall(const Vectors& queries, uint32_t ef, const NumberSet* selected = nullptr) {
+    return RecallWith(queries, {.ef = ef}, selected);
+  }
+  double RecallWith(const Vectors& queries, Effort effort, const NumberSet* selected = nullptr) {
     size_t found = 0;
     for (const std::vector<float>& query : queries) {
       std::vector<double> distances;
@@ -127,9 +130,9 @@ class IvfTest : public ::testing::Test {
       }
       std::nth_element(distances.begin(), distances.begin() + 9, distances.end());
       const SearchTrace trace;
-      const std::vector<Hit> hits = Search(query, {.ef = ef}, selected);
+      const std::vector<Hit> hits = Search(query, {.effort = effort}, selected);
       EXPECT_STREQ(trace.plan(), "ivf");
-      EXPECT_LE(trace.vector_read_count(), 16 * ef + 400);
+      EXPECT_LE(trace.vector_read_count(), 16 * effort.Width(10) + 400);
       std::set<Number> numbers;
       for (const Hit& hit : hits) {
         EXPECT_TRUE(numbers.insert(hit.label).second);
@@ -191,6 +194,7 @@ TEST_P(IvfDatasetTest, FindsNeighborsInHardData) {
   Insert(vectors);
   ExpectHasExactlyLiveNumbers();
   EXPECT_GE(Recall(queries, 64), 0.95) << name;
+  EXPECT_GE(RecallWith(queries, {.recall = 0.95}), 0.93) << name;
 }
 
 INSTANTIATE_TEST_SUITE_P(All, IvfDatasetTest,
@@ -272,11 +276,68 @@ TEST_F(IvfTest, FiltersOfAnySelectivityKeepRecall) {
   }
 }
 
+TEST_F(IvfTest, EachSearchFindsTheEffortForItsTarget) {
+  Create(Metric::kL2, 48);
+  // One half of the data has no clusters, and the other has many.
+  Vectors hard = testing::ClusteredVectors(6'050, 48, 1, /*cluster_count=*/1);
+  Vectors easy = testing::ClusteredVectors(6'050, 48, 2, /*cluster_count=*/60);
+  const Vectors hard_queries = TakeQueries(&hard);
+  const Vectors easy_queries = TakeQueries(&easy);
+  Insert(hard);
+  Insert(easy);
+  const auto work_of = [&](const Vectors& queries, double target) {
+    EXPECT_GE(RecallWith(queries, {.recall = target}), target - 0.02) << target;
+    const SearchTrace trace;
+    for (const std::vector<float>& query : queries) Search(query, {.effort = {.recall = target}});
+    return trace.compared_count();
+  };
+  EXPECT_LT(2 * work_of(easy_queries, 0.9), work_of(hard_queries, 0.9));
+  EXPECT_LT(work_of(hard_queries, 0.8), work_of(hard_queries, 0.99));
+}
+
+TEST_F(IvfTest, BeamWidthGivesTheRecallThatItGivesInAGraph) {
+  Vectors vectors = testing::FashionMnist("train", 8'050).value();
+  const Vectors queries = TakeQueries(&vectors);
+  Create(Metric::kL2, vectors[0].size());
+  Insert(vectors);
+  const auto graph = testing::MakeIndex({.dimension = static_cast<uint32_t>(vectors[0].size())});
+  testing::PutAll(*graph, vectors);
+  testing::IndexAll(*graph);
+  for (const uint32_t ef : {1, 16, 64})
+    EXPECT_GE(Recall(queries, ef), testing::RecallAt10(*graph, queries, ef) - 0.02) << ef;
+}
+
+TEST_F(IvfTest, TiesAreOrderedByLabel) {
+  for (const Metric metric : {Metric::kL2, Metric::kCosine, Metric::kDot}) {
+    Delete([](Number) { return true; });
+    Create(metric, 32);
+    const Vectors distinct = testing::ClusteredVectors(1'000, 32, 1, /*cluster_count=*/1);
+    Vectors vectors;
+    for (size_t i = 0; i < 4'000; ++i) vectors.push_back(distinct[i % 4 == 0 ? i / 4 : i % 4]);
+    Insert(vectors);
+    // The order of the labels has nothing to do with the order of insertion.
+    const auto scramble = [](uint64_t label) { return Random(label).Next(); };
+    const auto label_less = [&](uint64_t a, uint64_t b) { return scramble(a) < scramble(b); };
+    for (const uint32_t k : {1, 10, 300, 1'500}) {
+      SearchOptions options{.k = k, .effort = {.ef = 64}, .label_less = label_less};
+      SearchOptions exact = options;
+      exact.exact = true;
+      const std::vector<Hit> hits = Search(distinct[1], options);
+      EXPECT_TRUE(hits == Search(distinct[1], exact)) << MetricName(metric) << " " << k;
+      options.after = exact.after = {ScoreOf(metric, hits.back().distance), [&](uint64_t label) {
+                                       return label_less(hits.back().label, label);
+                                     }};
+      EXPECT_TRUE(Search(distinct[1], options) == Search(distinct[1], exact))
+          << MetricName(metric) << " " << k;
+    }
+  }
+}
+
 TEST_F(IvfTest, CursorPagesThroughAllPoints) {
   Create(Metric::kDot, 16);
   Insert(testing::ClusteredVectors(2'000, 16, 1));
   const std::vector<float> query = testing::ClusteredVectors(1, 16, 2)[0];
-  SearchOptions options{.k = 50, .ef = 256};
+  SearchOptions options{.k = 50, .effort = {.ef = 256}};
   std::set<Number> seen;
   for (std::vector<Hit> page; !(page = Search(query, options)).empty();) {
     for (const Hit& hit : page) EXPECT_TRUE(seen.insert(hit.label).second);
@@ -316,7 +377,7 @@ TEST_F(IvfTest, EveryCheckpointLoadsAsItWasWritten) {
     if (round % 3 > 0) Edit([&](Number) { return random.Below(20) == 0; });
     Clean(static_cast<Cleanup>(random.Below(2) == 0 ? 0 : random.Below(5)));
     Checkpoint();
-    const std::vector<Hit> hits = Search(vectors[0], {.ef = 16});
+    const std::vector<Hit> hits = Search(vectors[0], {.effort = {.ef = 16}});
     const auto tree = updater_->Snapshot();
     // A crash leaves the files of a cleanup unlisted.
     if (round % 2 == 0) Clean(Cleanup::kAllChunks);
@@ -324,7 +385,7 @@ TEST_F(IvfTest, EveryCheckpointLoadsAsItWasWritten) {
     const auto loaded = updater_->Snapshot();
     ASSERT_EQ(Members(*loaded, loaded->root()), Members(*tree, tree->root()));
     EXPECT_EQ(loaded->totals().chunk_count, tree->totals().chunk_count);
-    EXPECT_EQ(Search(vectors[0], {.ef = 16}), hits);
+    EXPECT_EQ(Search(vectors[0], {.effort = {.ef = 16}}), hits);
   }
 }
 

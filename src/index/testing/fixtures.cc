@@ -190,7 +190,7 @@ double RecallAt10(const Hnsw& index, const Vectors& queries, uint32_t ef) {
   size_t graph_search_count = 0;
   for (const auto& query : queries) {
     SearchOptions options;
-    options.ef = ef;
+    options.effort = {.ef = ef};
     const SearchTrace trace;
     const auto hits = SearchOrDie(index, query, options);
     graph_search_count += std::string_view(trace.plan()) == "hnsw";

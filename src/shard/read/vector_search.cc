@@ -1,7 +1,6 @@
 #include "shard/read/vector_search.h"
 
 #include <algorithm>
-#include <cmath>
 #include <set>
 #include <utility>
 
@@ -11,6 +10,7 @@
 #include "index/postings/terms.h"
 #include "shard/index/stored_vectors.h"
 #include "shard/read/filter_evaluator.h"
+#include "shard/read/search_effort.h"
 
 namespace vectron::shard {
 namespace {
@@ -22,20 +22,9 @@ constexpr uint32_t kHitCountMax = uint32_t{1} << 28;
 // Memory per search hit, summed over the representations of a hit that are alive at the same time.
 constexpr size_t kHitBytes = 3 * sizeof(index::Hit) + sizeof(ScoredRecord);
 
-// Returns the ef of a search on this shard. `chosen` is the result of ReadLimits::choose_ef, or 0.
-uint32_t EfOf(const SearchQuery& query, const ReadLimits& limits, const VectorConfig& config,
-              uint32_t chosen) {
-  // A collection's ef applies to the merged result. A shard has only its share of the nearest
-  // points, and a smaller graph. The exponent keeps recall level on real data (docs/adr/0028).
-  constexpr double kShardExponent = -0.5;
-  uint32_t ef = chosen != 0 ? chosen : query.params.ef();
-  if (ef == 0) {
-    const double share = std::pow(limits.shard_count, kShardExponent);
-    ef = static_cast<uint32_t>(
-        std::ceil(share * (limits.ef != 0 ? limits.ef : config.index.ef_search())));
-  }
-  return query.after.has_value() ? std::max(ef, index::kLaterPageEfMin) : ef;
-}
+// A tenant's search is exact if at most this many points match per unit of beam width. A collection
+// of that size is scanned too (index/hnsw/search/search_plan.cc).
+constexpr uint64_t kExactMatchesPerWidth = 32;
 
 }  // namespace
 
@@ -67,13 +56,9 @@ StatusOr<VectorSearch::Hits> VectorSearch::FindByVector() {
   VECTRON_ASSIGN_OR_RETURN(const uint64_t matching_count, Select(config.is_sparse()));
   if (selected_.has_value() && selected_->empty()) return Hits();
 
-  const DenseSearchFacts facts{UsesIvf(config), matching_count,
-                               context_.view().state.totals.vector_counts[field_number],
-                               context_.view().live->end() - 1, entry->index->key_hash()};
-  const bool may_choose = config.kind == VectorKind::kDense && limits_.choose_ef != nullptr;
-  index::SearchOptions options = MakeOptions(config, may_choose ? limits_.choose_ef(facts) : 0);
+  index::SearchOptions options = MakeOptions(config);
   if (!config.is_sparse() && !limits_.tenant.empty())
-    options.exact |= matching_count <= kExactMatchesPerEf * options.ef;
+    options.exact |= matching_count <= kExactMatchesPerWidth * options.Width();
   const bool is_later_page =
       !config.is_sparse() && !options.exact && query_.offset > 0 && query_.offset < options.k;
   MemoryCharge memory;
@@ -101,7 +86,8 @@ StatusOr<VectorSearch::Hits> VectorSearch::FindByVector() {
   explainer_.EndSearch(trace);
   if (config.kind == VectorKind::kDense && explainer_.is_enabled()) {
     const VectorConfig settings = context_.state().indexes.SettingsOf(schema, field_number);
-    explainer_.SetIndex(options.ef, IndexReasonOf(settings, UsesIvf(config)));
+    const uint32_t ef = trace.reached_width() != 0 ? trace.reached_width() : options.Width();
+    explainer_.SetIndex(ef, IndexReasonOf(settings, UsesIvf(config)));
   }
   return hits;
 }
@@ -115,7 +101,7 @@ StatusOr<VectorSearch::Hits> VectorSearch::FindByText(const TextScoring& text) {
     scopes.insert(of_field.begin(), of_field.end());
   }
   VECTRON_ASSIGN_OR_RETURN(const uint64_t matching_count, Select(/*is_sparse=*/true));
-  const index::SearchOptions options = MakeOptions({}, 0);
+  const index::SearchOptions options = MakeOptions({});
   MemoryCharge memory;
   VECTRON_RETURN_IF_ERROR(memory.Add(std::min<uint64_t>(options.k, matching_count) * kHitBytes));
   const index::SearchTrace trace;
@@ -153,10 +139,13 @@ StatusOr<uint64_t> VectorSearch::Select(bool is_sparse) {
   return count;
 }
 
-index::SearchOptions VectorSearch::MakeOptions(const VectorConfig& config, uint32_t chosen_ef) {
+index::SearchOptions VectorSearch::MakeOptions(const VectorConfig& config) {
   index::SearchOptions options;
   options.k = std::min(query_.k, kHitCountMax);
-  options.ef = EfOf(query_, limits_, config, chosen_ef);
+  options.effort =
+      limits_.effort.has_value()
+          ? *limits_.effort
+          : ResolveEffort(query_.params, config.index.ef_search(), limits_.shard_count);
   options.exact = query_.params.exact();
   options.shard_count = limits_.shard_count;
   options.ignore_codes = query_.params.ignore_quantization();
@@ -165,6 +154,7 @@ index::SearchOptions VectorSearch::MakeOptions(const VectorConfig& config, uint3
   options.label_max = context_.view().live->end() - 1;
   options.label_less = [this](uint64_t a, uint64_t b) { return HasLowerId(a, b); };
   if (query_.after.has_value()) {
+    options.effort = options.effort.AtLeast(index::kLaterPageEfMin, options.ShareOf(options.k));
     after_key_ = query_.after->id.Key();
     options.after = {query_.after->score,
                      [this](uint64_t label) { return after_key_ < KeyOf(label); }};

@@ -35,7 +35,7 @@ class VectorSearch {
   StatusOr<Hits> FindByText(const TextScoring& text);
   // Evaluates the filter, and returns how many points match.
   StatusOr<uint64_t> Select(bool is_sparse);
-  index::SearchOptions MakeOptions(const VectorConfig& config, uint32_t chosen_ef);
+  index::SearchOptions MakeOptions(const VectorConfig& config);
 
   bool IsBefore(const index::ScoredHit& a, const index::ScoredHit& b);
   bool HasLowerId(Number a, Number b);

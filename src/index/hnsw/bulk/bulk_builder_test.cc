@@ -60,7 +60,7 @@ double TrueRecall(const Hnsw& index, const Vectors& vectors, const Vectors& quer
     }
     std::vector<double> nearest = distances;
     std::nth_element(nearest.begin(), nearest.begin() + 9, nearest.end());
-    for (const Hit& hit : SearchOrDie(index, query, {.ef = 64})) {
+    for (const Hit& hit : SearchOrDie(index, query, {.effort = {.ef = 64}})) {
       found += distances[hit.label] <= nearest[9];
     }
   }

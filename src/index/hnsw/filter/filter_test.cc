@@ -167,7 +167,7 @@ class EveryPlan : public ::testing::TestWithParam<FilterPlan> {
     size_t found = 0;
     for (const auto& query : queries) {
       SearchOptions options = filter;
-      options.ef = 128;
+      options.effort = {.ef = 128};
       options.filter_plan = GetParam();
       const auto hits = SearchOrDie(*index_, query, options);
       options.exact = true;
@@ -233,7 +233,7 @@ TEST(FilteredSearch, AdaptiveEfImprovesRecallOnLowContrastData) {
   for (const FilterPlan plan : {FilterPlan::kTwoHop, FilterPlan::kInline}) {
     size_t found = 0;
     for (size_t i = kCount; i < vectors.size(); ++i) {
-      SearchOptions options{.k = 10, .ef = 32};
+      SearchOptions options{.k = 10, .effort = {.ef = 32}};
       options.filter_slots = bitmap.get();
       options.filter_plan = plan;
       const auto hits = SearchOrDie(*index, vectors[i], options);

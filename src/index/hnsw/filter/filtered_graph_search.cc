@@ -59,7 +59,7 @@ TraversalResult FilteredGraphSearch::InlineFilter(const PreparedQuery& query, Ca
     if (!ChargeWork(work::kRecord)) return TraversalResult::kAborted;
     const float candidate_distance = pool[pool.cursor()].distance;
     const float bound = beam.Prune(found);
-    if (candidate_distance > bound) break;
+    if (candidate_distance > bound || beam.HasReachedTarget(*found, candidate_distance)) break;
     if (matches_exhausted && expanded >= beam.width) {
       if ((*found)[params.matches_min - 1].distance < candidate_distance) break;
       return TraversalResult::kNeedsFallback;
@@ -132,13 +132,14 @@ TraversalResult FilteredGraphSearch::TwoHop(const PreparedQuery& query, Slot sta
 // Expands the remaining candidates in the pool.
 TraversalResult FilteredGraphSearch::ExpandTwoHops(const PreparedQuery& query, const Beam& beam) {
   Slot node = kNoSlot;
-  while (scratch_.pool.ExpandNext(&node)) {
+  CandidatePool& pool = scratch_.pool;
+  while (pool.ExpandNext(&node) && !beam.HasReachedTarget(pool, pool[pool.cursor()].distance)) {
     if (!ChargeWork(work::kRecord)) return TraversalResult::kAborted;
     const size_t count = GatherTwoHops(node);
     ScoreAndInsert(query, count);
-    beam.Prune(&scratch_.pool);
+    beam.Prune(&pool);
   }
-  scratch_.pool.Shrink(beam.width);
+  pool.Shrink(beam.width);
   return TraversalResult::kFinished;
 }
 

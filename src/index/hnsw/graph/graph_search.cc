@@ -28,6 +28,9 @@ constexpr size_t kDescentEfDivisor = 8;
 constexpr size_t kEntryPointsPerEf = 16;
 constexpr uint64_t kNodesPerEntryPoint = 32;
 
+// Returns the width for which to size a LossyVisitedSet.
+size_t ExpectedWidth(const Beam& beam) { return beam.growth ? 4 * beam.width : beam.width; }
+
 }  // namespace
 
 template <typename Visit>
@@ -113,7 +116,7 @@ bool GraphSearcher::SearchLayer(const PreparedQuery& query, int level, const Bea
   return scorer_.WithRows([&](const auto& rows) {
     VisitedSet* const exact_visited = &scratch->visited;
     if (level > 0) return BestFirstSearch<false>(query, level, beam, rows, exact_visited, scratch);
-    if (LossyVisitedSet::BytesOf(beam.width) >= slot_limit_ / 8) {
+    if (LossyVisitedSet::BytesOf(ExpectedWidth(beam)) >= slot_limit_ / 8) {
       return BestFirstSearch<true>(query, level, beam, rows, exact_visited, scratch);
     }
     return BestFirstSearch<true>(query, level, beam, rows, &scratch->lossy_visited, scratch);
@@ -164,7 +167,7 @@ bool GraphSearcher::BestFirstSearch(const PreparedQuery& query, int level, const
   constexpr bool kIsLarge = std::is_same_v<Visited, LossyVisitedSet>;
   const bool prefetch_next_rows = kIsLarge && scorer_.row_bytes() <= kPrefetchRowBytesMax;
   CandidatePool& pool = scratch->pool;
-  visited->Reset(kIsLarge ? beam.width : slot_limit_);
+  visited->Reset(kIsLarge ? ExpectedWidth(beam) : slot_limit_);
   pool.Reset(beam.width_max());
   for (const Candidate& start : scratch->starts) {
     if (visited->Insert(start.slot)) pool.Insert(start.distance, start.slot);
@@ -177,7 +180,8 @@ bool GraphSearcher::BestFirstSearch(const PreparedQuery& query, int level, const
   for (uint32_t expanded = 1;; ++expanded) {
     const float bound = beam.Prune(&pool);
     Slot node = kNoSlot;
-    if (!pool.ExpandNext(&node) || pool.cursor() >= beam.expanded_max) {
+    if (!pool.ExpandNext(&node) || pool.cursor() >= beam.expanded_max ||
+        beam.HasReachedTarget(pool, pool[pool.cursor()].distance)) {
       if (!std::exchange(entry_points_pending, false)) break;
       VisitEntryPoints(query, pool[0], beam.width * kEntryPointsPerEf, [&](Candidate candidate) {
         if (candidate.distance < bound && visited->Insert(candidate.slot))

@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
+#include <limits>
 #include <span>
 #include <vector>
 
 #include "base/budget.h"
 #include "base/error.h"
+#include "index/hnsw/graph/beam_growth.h"
 #include "index/hnsw/graph/candidate_pool.h"
 #include "index/hnsw/graph/graph.h"
 #include "index/hnsw/graph/lossy_visited_set.h"
@@ -48,11 +50,23 @@ struct Beam {
   float min_distance = 0;
   // Only this many of the nearest candidates are expanded. The others are merely kept.
   size_t expanded_max = ~size_t{0};
+  // For a recall target. If set, it alone decides which candidates are kept and when to stop.
+  BeamGrowth* growth = nullptr;
 
-  size_t width_max() const { return width * width_factor_max; }
+  size_t width_max() const { return growth ? growth->kept_count_max() : width * width_factor_max; }
+  // Returns whether the search has reached its recall target, given that it would next expand a
+  // node at `distance`.
+  bool HasReachedTarget(const CandidatePool& results, float distance) const {
+    return growth != nullptr && growth->IsDone(results, distance);
+  }
   // Drops the candidates outside the beam from `pool`, whose capacity must be width_max(). Returns
   // the distance that a new candidate must be below.
   float Prune(CandidatePool* pool) const {
+    if (growth != nullptr) [[unlikely]] {
+      const size_t count = growth->kept_count();
+      pool->PruneBeyond(count, -std::numeric_limits<float>::infinity());
+      return pool->size() < count ? pool->bound() : (*pool)[count - 1].distance;
+    }
     if (width_factor_max == 1 || pool->size() < width) return pool->bound();
     const float near_bound =
         min_distance + distance_ratio * ((*pool)[k - 1].distance - min_distance);

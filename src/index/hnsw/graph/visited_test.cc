@@ -92,7 +92,7 @@ TEST(LossyVisitedSet, SearchReturnsNoDuplicatesDespiteEvictions) {
   testing::IndexAll(*index);
   const testing::Vectors queries = testing::ClusteredVectors(100, options.dimension, 2);
   for (const auto& query : queries) {
-    const auto hits = testing::SearchOrDie(*index, query, {.k = kEf, .ef = kEf});
+    const auto hits = testing::SearchOrDie(*index, query, {.k = kEf, .effort = {.ef = kEf}});
     ASSERT_EQ(hits.size(), kEf);
     std::set<Slot> slots;
     for (const Hit& hit : hits) EXPECT_TRUE(slots.insert(hit.slot).second);

@@ -188,7 +188,7 @@ TEST(NumericRange, RanksCorrectlyAtExtremeMagnitudes) {
         ASSERT_TRUE(index->Put(std::vector<float>{x * size, 0, -x * size}, i * 7 % kCount).ok());
       }
       IndexAll(*index);
-      const auto hits = SearchOrDie(*index, {0, 0, 0}, {.k = 20, .ef = 100});
+      const auto hits = SearchOrDie(*index, {0, 0, 0}, {.k = 20, .effort = {.ef = 100}});
       ASSERT_EQ(hits.size(), 20u);
       for (size_t i = 0; i < hits.size(); ++i) {
         EXPECT_EQ(hits[i].label, i) << size;

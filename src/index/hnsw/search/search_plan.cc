@@ -39,7 +39,7 @@ void PlanRescoring(const HnswOptions& index, const SearchOptions& search, const 
     constexpr int kWideningsMax = 2;
     // With fewer bits, the codes rank the true neighbors farther down among the candidates.
     plan->ef_min = std::max(k + 1 + 2 * k / BitsPerDimension(index.quantization), oversampled);
-    plan->ef = std::max<size_t>(search.ef, plan->ef_min);
+    plan->ef = std::max<size_t>(search.Width(), plan->ef_min);
     plan->rescore_count = oversampled + 1;
     plan->rescore_limit = plan->ef * 3 / 2 + 3 * k;
     for (int i = 0; i < facts.widenings; ++i) plan->ef_min = plan->ef *= kEfGrowth;
@@ -55,8 +55,8 @@ void PlanRescoring(const HnswOptions& index, const SearchOptions& search, const 
         facts.precision == Precision::kExact
             ? k + 1
             : std::max(std::min(plan->rescore_count, k + kRescoreEfExtraMax), oversampled);
-    plan->ef = std::max<size_t>(search.ef, plan->ef_min);
-    plan->found_capacity = std::max<size_t>(search.ef, plan->rescore_count);
+    plan->ef = std::max<size_t>(search.Width(), plan->ef_min);
+    plan->found_capacity = std::max<size_t>(search.Width(), plan->rescore_count);
   }
   // A huge k or ef must not cause a huge allocation.
   plan->found_capacity = std::min<size_t>(plan->found_capacity, 2 * facts.slot_count + 1024);
@@ -184,7 +184,7 @@ SearchPlan PlanSearch(const HnswOptions& index, const SearchOptions& search,
     oversampled = std::max(
         facts.k, static_cast<size_t>(std::min(count, static_cast<double>(facts.slot_count))));
   }
-  const uint64_t width = std::max<size_t>(oversampled, search.ef);
+  const uint64_t width = std::max<size_t>(oversampled, search.Width());
   SearchPlan plan;
   PlanRescoring(index, search, facts, oversampled, &plan);
   const bool is_auto = search.filter_plan == FilterPlan::kAuto;

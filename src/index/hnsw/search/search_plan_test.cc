@@ -18,7 +18,7 @@ class SearchPlanner : public ::testing::Test {
   }
 
   HnswOptions index_{.dimension = 128};
-  SearchOptions search_{.ef = 128};
+  SearchOptions search_{.effort = {.ef = 128}};
   SearchFacts facts_{.k = 10,
                      .live_count = 1'000'000,
                      .slot_count = 1'000'000,
@@ -56,7 +56,7 @@ TEST_F(SearchPlanner, ProbesNearTheQueryOnlyBeforeAnExpensiveStrategy) {
   facts_.has_bitmap_filter = false;
   EXPECT_GT(PlanWithMatches(10'000).inline_nodes_min, 0u);
   SetVectorCount(100'000'000);
-  EXPECT_EQ(PlanWithMatches(10'000).inline_nodes_min, search_.ef);
+  EXPECT_EQ(PlanWithMatches(10'000).inline_nodes_min, search_.effort.ef);
   SetVectorCount(45'000);
   EXPECT_TRUE(PlanWithMatches(200).is_scan);
 }

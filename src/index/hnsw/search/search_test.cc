@@ -44,13 +44,13 @@ TEST(Pagination, OffsetPagesShareNoHit) {
     const auto comes_before = [](const Hit& a, const Hit& b) {
       return a.distance != b.distance ? a.distance < b.distance : a.slot < b.slot;
     };
-    const std::vector<Hit> first = *find({.k = kPage, .ef = 12});
-    const std::vector<Hit> wide = *find({.k = 2 * kPage, .ef = 256});
+    const std::vector<Hit> first = *find({.k = kPage, .effort = {.ef = 12}});
+    const std::vector<Hit> wide = *find({.k = 2 * kPage, .effort = {.ef = 256}});
     for (size_t i = kPage; i < wide.size(); ++i)
       naive_repeat_count += std::count(first.begin(), first.end(), wide[i]);
     std::set<Slot> returned;
     for (uint32_t page = 0; page < kPages; ++page) {
-      SearchOptions options{.k = kPage * (page + 1), .ef = 12};
+      SearchOptions options{.k = kPage * (page + 1), .effort = {.ef = 12}};
       const auto hits = page == 0 ? first : *SearchPages(kPage, options, find, comes_before);
       ASSERT_EQ(hits.size(), options.k);
       EXPECT_TRUE(std::is_sorted(hits.begin(), hits.end(), comes_before));
@@ -146,7 +146,7 @@ TEST(LargeKSearch, ReturnsWholeIndexInOrder) {
   EXPECT_TRUE(std::none_of(hits.begin(), hits.end(), [](const Hit& hit) { return hit.slot == 7; }));
 
   options.k = 10;
-  options.ef = kPoints;
+  options.effort = {.ef = kPoints};
   options.filter = [](Slot slot) { return slot % 2 == 1; };
   const auto odd = SearchOrDie(*index, points[0], options);
   options.exact = true;
@@ -205,7 +205,7 @@ TEST(SearchLimits, EveryTraversalCountsWorkAndStopsWhenWorkBudgetIsExhausted) {
   const auto query = ClusteredVectors(1, kDimension, 2)[0];
   const auto search_with = [&](Budget* budget, FilterPlan plan) {
     SearchOptions search;
-    search.ef = 1280;
+    search.effort = {.ef = 1280};
     search.filter_plan = plan;
     if (plan != FilterPlan::kAuto) search.filter = [](Slot slot) { return slot % 8 != 0; };
     const BudgetScope scope(budget);

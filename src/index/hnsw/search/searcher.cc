@@ -72,6 +72,7 @@ StatusOr<std::vector<Hit>> Searcher::Run(std::span<const float> query) {
   const EpochManager::Guard guard = core_.epochs.Enter();
   StatusOr<std::vector<Hit>> hits = Search(query);
   VECTRON_RETURN_IF_ERROR(read_error_);
+  if (growth_.has_value()) SearchTrace::SetReachedWidth(static_cast<uint32_t>(growth_->width()));
   return hits;
 }
 
@@ -81,7 +82,7 @@ StatusOr<std::vector<Hit>> Searcher::Search(std::span<const float> query) {
   bool use_graph = !options_.exact;
   // The graph search also finds the hits before the pagination cursor, which are then dropped. To
   // make it likely that enough hits remain, search for at least ef / 2.
-  if (options_.after.has_value()) k_ = std::max<size_t>(k_, options_.ef / 2);
+  if (options_.after.has_value()) k_ = std::max<size_t>(k_, options_.Width() / 2);
   std::vector<Hit> hits;
   while (use_graph) {
     const Outcome outcome = Find(query, &hits);
@@ -252,7 +253,8 @@ TraversalResult Searcher::InlineFilter(const Scorer& scorer, Candidate start) {
   const FilteredGraphSearch::InlineFilterParams inline_params{
       .beam = beam,
       .nodes_min = plan_.inline_nodes_min,
-      .pool_capacity = std::min<size_t>(beam.width * kInlinePoolFactor, slot_count + 1),
+      .pool_capacity = std::min<size_t>(
+          beam.growth ? beam.width_max() : beam.width * kInlinePoolFactor, slot_count + 1),
       .matches_min = filter_.has_bitmap() ? std::numeric_limits<size_t>::max() : plan_.ef_min};
   FilteredGraphSearch graph_search(core_.graph, scorer, filter_, slot_count,
                                    &scratch_.graph_search);
@@ -328,10 +330,18 @@ void Searcher::CopyLiveWithDuplicates() {
   }
 }
 
-// For uniform data in d dimensions, the n-th nearest neighbor is (n / k)^(1 / d) times as far as
-// the k-th. Adaptive ef widens the beam until it covers that distance for n = `width` and
-// d = kReferenceIntrinsicDimension, or until it reaches its maximum growth.
-Beam Searcher::MakeBeam(size_t width, const Scorer& scorer, Candidate start) const {
+// With a recall target, the beam grows from `width` until the StoppingRule is met.
+//
+// Otherwise the search uses adaptive ef. For uniform data in d dimensions, the n-th nearest
+// neighbor is (n / k)^(1 / d) times as far as the k-th. Adaptive ef widens the beam until it covers
+// that distance for n = `width` and d = kReferenceIntrinsicDimension, or until it reaches its
+// maximum growth.
+Beam Searcher::MakeBeam(size_t width, const Scorer& scorer, Candidate start) {
+  if (options_.effort.ef == 0 && width > 0) {
+    growth_.emplace(StoppingRule(options_.effort.recall, std::min(options_.ShareOf(k_), width)),
+                    width);
+    return {.width = width, .growth = &*growth_};
+  }
   if (width <= k_) return {.width = width};
   const float ratio = static_cast<float>(width) / static_cast<float>(k_);
   return {.width = width,

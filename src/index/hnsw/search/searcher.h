@@ -1,6 +1,7 @@
 #pragma once
 
 #include <limits>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -83,7 +84,8 @@ class Searcher {
   Outcome SearchGraph(const Scorer& scorer);
   Outcome SearchUnfiltered(const GraphSearcher& graph_searcher, const Scorer& scorer,
                            Candidate start);
-  Beam MakeBeam(size_t width, const Scorer& scorer, Candidate start) const;
+  // Invalidates the previous beam.
+  Beam MakeBeam(size_t width, const Scorer& scorer, Candidate start);
   Outcome SearchFiltered(const GraphSearcher& graph_searcher, const Scorer& scorer,
                          Graph::EntryPoint entry);
   Outcome SearchTwoHop(const Scorer& scorer, Candidate start);
@@ -114,8 +116,9 @@ class Searcher {
   Status read_error_;  // The first failure to read a vector from disk.
   // Whether the codes are lossless and every query component is an integer from 0 to 255.
   bool query_fits_in_bytes_ = false;
-  SearchPlan plan_;            // Of the current attempt.
-  bool limits_reads_ = false;  // Whether any attempt's plan had limits_scan_reads.
+  SearchPlan plan_;                   // Of the current attempt.
+  bool limits_reads_ = false;         // Whether any attempt's plan had limits_scan_reads.
+  std::optional<BeamGrowth> growth_;  // Of the current beam, if the search has a recall target.
   // The approximate distance at which the graph search pruned candidates.
   float prune_bound_ = std::numeric_limits<float>::infinity();
   bool found_all_ = false;  // Whether the hits include every eligible vector.
