@@ -20,6 +20,7 @@ vectron_library(vectron_cli
     exit_codes.cc
     json_output.cc
     serve.cc
+    server_address.cc
     table.cc
   DEPS vectron_net vectron_proto_v1 vectron_server
   PRIVATE_DEPS CLI11::CLI11 vectron_net_http vectron_proto_grpc)

@@ -387,3 +387,19 @@ def test_startup_failure_is_reported(make_server, tmp_path):
     (tmp_path / "a-file").write_text("not a directory")
     with pytest.raises(vectron_process.ServerFailed, match="a-file"):
         server.start()
+
+
+def test_commands_find_their_server_in_the_environment(run, shared_server):
+    rest, grpc = (
+        {"VECTRON_URL": shared_server.http_url},
+        {"VECTRON_GRPC": shared_server.grpc_address},
+    )
+    assert run("admin", "status", env=grpc).returncode == 0
+    assert run("admin", "status", "--server", shared_server.grpc_address, env=rest).returncode == 0
+    # The default port of the other protocol may belong to another server.
+    assert "needs --server or VECTRON_GRPC" in run("admin", "status", env=rest).stderr
+    assert "needs --url or VECTRON_URL" in run("backup", "list", env=grpc).stderr
+    result = run(
+        "admin", "status", "--timeout", "0.1", env={"VECTRON_URL": "http://127.9.9.9:6333/"}
+    )
+    assert "127.9.9.9:6334" in result.stderr

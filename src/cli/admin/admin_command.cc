@@ -22,6 +22,7 @@
 #include "cli/admin/decommission.h"
 #include "cli/client.h"
 #include "cli/exit_codes.h"
+#include "cli/server_address.h"
 #include "model/collection.h"
 #include "server/salvage.h"
 
@@ -259,16 +260,24 @@ class Commands {
     AdminOptions& options = arguments->options;
     options.timeout_seconds = timeout_seconds;
     CLI::App* command = admin_->add_subcommand(name, help);
-    command->add_option("--server", options.server, "gRPC address of any node in the cluster")
+    command
+        ->add_option("--server", options.server,
+                     "gRPC address of any node in the cluster; the default is port 6334 of the "
+                     "host in VECTRON_URL, or of 127.0.0.1")
         ->type_name("HOST:PORT")
-        ->capture_default_str();
+        ->envname("VECTRON_GRPC");
     AddCredentialFlags(command);
     command->add_option("--timeout", options.timeout_seconds, "timeout of each request, in seconds")
         ->check(CLI::Range(0.001, 3600.0))
         ->capture_default_str();
     command->add_flag("--json", options.json, "print the output as JSON");
     command->callback([arguments, run = std::move(run), exit_code = exit_code_] {
-      const Status status = run(*arguments);
+      const Status status = [&]() -> Status {
+        if (arguments->options.server.empty()) {
+          VECTRON_ASSIGN_OR_RETURN(arguments->options.server, DefaultGrpcAddress());
+        }
+        return run(*arguments);
+      }();
       if (!status.ok()) *exit_code = ReportError(status);
       // An unknown collection is a usage error, like an unknown node.
       if (ReasonOf(status) == Reason::kCollectionNotFound) *exit_code = kExitUsage;

@@ -12,7 +12,7 @@ namespace vectron::cli {
 
 // Options common to all admin commands.
 struct AdminOptions {
-  std::string server = "127.0.0.1:6334";
+  std::string server;  // HOST:PORT
   double timeout_seconds = 10;
   bool json = false;
 

@@ -6,7 +6,6 @@ namespace vectron::cli {
 namespace {
 
 BackupClient::Options WithCompleteUrl(BackupClient::Options options) {
-  if (options.url.empty()) options.url = "localhost:6333";
   if (options.url.find("://") == std::string::npos) {
     options.url.insert(0, options.ca_cert.empty() ? "http://" : "https://");
   }

@@ -13,6 +13,7 @@
 #include "cli/admin/status_line.h"
 #include "cli/backup/backup_client.h"
 #include "cli/exit_codes.h"
+#include "cli/server_address.h"
 #include "cli/table.h"
 #include "model/payload/json_writer.h"
 
@@ -209,7 +210,10 @@ class BackupCommands {
   CLI::App* Add(const char* name, const char* description, Run run) const {
     CLI::App* command = parent_->add_subcommand(name, description);
     BackupClient::Options& client = arguments_->client;
-    command->add_option("--url", client.url, "a node's REST address; the default is localhost:6333")
+    command
+        ->add_option("--url", client.url,
+                     "a node's REST address; the default is port 6333 of the host in VECTRON_GRPC, "
+                     "or of localhost")
         ->envname("VECTRON_URL");
     command->add_option("--api-key", client.api_key, "an API key with cluster-wide 'manage' access")
         ->envname("VECTRON_API_KEY");
@@ -221,6 +225,14 @@ class BackupCommands {
         ->envname("VECTRON_TLS_SERVER_NAME");
     command->add_flag("--json", arguments_->json, "print the output as JSON");
     command->callback([run, arguments = arguments_, exit_code = exit_code_] {
+      if (arguments->client.url.empty()) {
+        const StatusOr<std::string> address = DefaultRestAddress();
+        if (!address.ok()) {
+          *exit_code = ReportError(address.status());
+          return;
+        }
+        arguments->client.url = *address;
+      }
       Status status;
       try {
         status = run(*arguments);
