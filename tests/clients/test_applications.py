@@ -186,3 +186,27 @@ def test_telemetry(client):
     telemetry = client.http.service_api.telemetry(details_level=1).result
     assert telemetry.app.name == "vectron"
     assert telemetry.collections.number_of_collections == len(client.get_collections().collections)
+
+
+def test_older_clients_may_send_what_qdrant_ignores_or_has_renamed(shared_server):
+    path = "/collections/older"
+    body = {"vectors": {"size": 2, "distance": "Dot"}, "name": "older", "wait": True}
+    body["optimizer_config"] = {"indexing_threshold_kb": 7}
+    shared_server.call("PUT", path + "?wait=true", body)
+    change = {"optimizer_config": {"memmap_threshold_kb": 8}, "quantization": "Disabled"}
+    shared_server.call("PATCH", path + "?wait=true", change)
+    config = shared_server.call("GET", path + "?wait=true&consistency=all")["config"]
+    optimizer = config["optimizer_config"]
+    assert (optimizer["indexing_threshold"], optimizer["memmap_threshold"]) == (7, 8)
+    assert config["quantization"] == "Disabled"
+    shared_server.call(
+        "PUT",
+        path + "/points",
+        {"points": [{"id": 1, "vector": [1, 0]}], "wait": True, "ordering": "weak"},
+    )
+    shared_server.call(
+        "POST", path + "/points/search?wait=true", {"vector": [1, 0], "limit": 1, "wait": 1}
+    )
+    assert shared_server.http("POST", path + "/points/count", {"name": "other"})[0] == 400
+    assert shared_server.http("PATCH", path, {"hnsw_config": {"wait": True}})[0] == 400
+    shared_server.call("DELETE", path + "?wait=true")

@@ -6,14 +6,17 @@
 #include <utility>
 
 #include "api/rest/qdrant_json/backup_json.h"
+#include "api/rest/qdrant_json/json_reader.h"
 
 namespace vectron::api::rest {
 namespace {
 
 StatusOr<BackupParams> ParseBackupParams(const Call& call, std::set<std::string> allowed) {
   BackupParams params;
+  const bool takes_wait = allowed.contains("wait");
   for (const auto& [name, value] : call.query()) {
     if (allowed.erase(name) == 0) {
+      if (name != "wait" ? IsHarmlessOption(name) : !takes_wait) continue;
       return InvalidArgument(fmt::format("unknown or repeated parameter '{}'", name.substr(0, 64)));
     }
     if (name == "target") params.target = value;

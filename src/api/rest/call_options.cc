@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "api/rest/http/response.h"
+#include "api/rest/qdrant_json/json_reader.h"
 
 namespace vectron::api::rest {
 namespace {
@@ -119,6 +120,7 @@ StatusOr<gateway::RequestOptions> ParseCallOptions(const Call& call,
   for (const auto& [name, value] : call.query()) {
     const auto param = ParamFromName(name);
     if (!param.has_value() || std::find(allowed.begin(), allowed.end(), *param) == allowed.end()) {
+      if (IsHarmlessOption(name)) continue;
       return InvalidArgument(fmt::format("unknown parameter '{}'", name.substr(0, 64)));
     }
     if (std::find(seen.begin(), seen.end(), *param) != seen.end()) {

@@ -37,8 +37,9 @@ inline constexpr std::initializer_list<QueryParam> kKeyedWriteParams = {
     QueryParam::kTimeout, QueryParam::kWait, QueryParam::kOrdering, QueryParam::kShardKey};
 inline constexpr std::initializer_list<QueryParam> kTimeoutParam = {QueryParam::kTimeout};
 
-// Parses the URL's query parameters. Returns INVALID_ARGUMENT if a parameter is not in `allowed`,
-// is repeated or has an invalid value. The error message names the parameter.
+// Parses the URL's query parameters. Returns INVALID_ARGUMENT if a parameter is repeated, has an
+// invalid value, or is not in `allowed` and not one for IsHarmlessOption. The error message names
+// the parameter.
 StatusOr<gateway::RequestOptions> ParseCallOptions(const Call& call,
                                                    std::initializer_list<QueryParam> allowed,
                                                    Duration default_timeout);

@@ -556,7 +556,8 @@ TEST_F(RestApiTest, ParsesQueryParameters) {
   EXPECT_THAT(count("timeout=x"), StartsWith("400 "));
   EXPECT_THAT(count("timeout=99999999999"), StartsWith("200 "));
   EXPECT_THAT(count("timeout=1&timeout=2"), StartsWith("400 parameter 'timeout' appears twice"));
-  EXPECT_THAT(count("wait=true"), StartsWith("400 unknown parameter 'wait'"));
+  EXPECT_THAT(count("force=true"), StartsWith("400 unknown parameter 'force'"));
+  EXPECT_THAT(count("wait=true"), StartsWith("200 "));
   EXPECT_THAT(Error("POST", "/collections/c/points/delete?wait=maybe", R"({"points":[1]})"),
               StartsWith("400 parameter 'wait'"));
   EXPECT_THAT(

@@ -229,8 +229,9 @@ StatusOr<ShardKeyRequest> ParseShardKeyRequest(std::string_view body) {
         if (key == "placement")
           return RejectUnlessNull(json, "placing a tenant on chosen nodes is");
         // A tenant is always active, and has as many shards as its size needs.
-        return IsOneOf(key, {"shards_number", "initial_state"}) ? SkipIgnoredValue(json)
-                                                                : json->UnknownField(key);
+        return IsOneOf(key, {"shards_number", "shard_number", "initial_state"})
+                   ? SkipIgnoredValue(json)
+                   : json->UnknownField(key);
       }));
   if (request.tenant.empty()) return InvalidArgument("'shard_key' is missing");
   return request;

@@ -44,13 +44,16 @@ Status ReadDatatype(JsonReader* json, VectorSettings* vector) {
   if (json->TryReadNull()) return OkStatus();
   std::string name;
   VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
-  if (name == "turbo4") {
-    vector->declared.set_is_turbo4(true);
+  if (IsOneOf(name, {"turbo4", "turbo8", "turbo16"})) {
+    if (name == "turbo4") vector->declared.set_is_turbo4(true);
+    if (name == "turbo8") vector->declared.set_is_turbo8(true);
+    if (name == "turbo16") vector->declared.set_is_turbo16(true);
     return OkStatus();
   }
   const auto* found = std::find(std::begin(kDatatypeNames), std::end(kDatatypeNames), name);
   if (found == std::end(kDatatypeNames)) {
-    return json->Unsupported("the supported datatypes are float32, float16 and uint8");
+    return json->Unsupported(
+        "the supported datatypes are float32, float16, uint8, turbo4, turbo8 and turbo16");
   }
   vector->config.datatype = static_cast<Datatype>(found - kDatatypeNames);
   return OkStatus();
@@ -218,8 +221,9 @@ Status ReadMember(JsonReader* json, std::string_view key, CreateRequest* request
   if (key == "init_from") return RejectUnlessNull(json, "copying a collection is");
   if (key == "strict_mode_config") return ReadStrictMode(json, &request->attributes.strict_mode);
   if (key == "metadata") return ReadObjectText(json, &request->attributes.metadata);
-  return ReadCollectionSetting(json, key == "quantization" ? "quantization_config" : key,
-                               &request->declared);
+  // Some clients repeat the name from the URL.
+  if (IsOneOf(key, {"name", "collection_name"})) return SkipIgnoredValue(json);
+  return ReadCollectionSetting(json, key, &request->declared);
 }
 
 std::string_view DistanceName(Metric metric) {
@@ -246,8 +250,11 @@ void WriteVectorParams(const VectorConfig& vector, const Declared& shown, JsonWr
   WriteMessageFields(own, json);
   if (vector.datatype != Datatype::kFloat32) {
     json->Key("datatype").Value(kDatatypeNames[static_cast<size_t>(vector.datatype)]);
-  } else if (own.is_turbo4()) {
-    json->Key("datatype").Value("turbo4");
+  } else if (own.is_turbo4() || own.is_turbo8() || own.is_turbo16()) {
+    json->Key("datatype")
+        .Value(own.is_turbo4()   ? "turbo4"
+               : own.is_turbo8() ? "turbo8"
+                                 : "turbo16");
   }
   if (vector.is_multi()) {
     json->Key("multivector_config").Begin('{').Key("comparator").Value("max_sim").End('}');

@@ -135,7 +135,13 @@ Status JsonReader::ValidationError(std::string_view message, std::string_view me
                    {{std::string(kInvalidFieldDetail), where}});
 }
 
-Status JsonReader::UnknownField(std::string_view key) const {
+bool IsHarmlessOption(std::string_view name) {
+  return name == "wait" || name == "ordering" || name == "timeout" || name == "consistency";
+}
+
+Status JsonReader::UnknownField(std::string_view key) {
+  if (std::string_view ignored; path_.size() == 1 && IsHarmlessOption(key))
+    return ReadRaw(&ignored);
   std::string display_key;
   AppendKey(key, &display_key);
   return AnnotateWithPath(InvalidArgument(fmt::format("unknown field '{}'", display_key)));

@@ -11,6 +11,10 @@
 
 namespace vectron::api::rest {
 
+// Whether `name` is one of Qdrant's URL parameters that cannot change the result of a request.
+// Qdrant ignores what it does not know, so some clients send these to every route, or in the body.
+bool IsHarmlessOption(std::string_view name);
+
 // A single-pass JSON reader that parses a request directly into its target types, without building
 // a DOM. Each value is validated as it is read. Errors are INVALID_ARGUMENT and include the
 // location: "points[3].vector[7]: expected a number at byte 1234".
@@ -65,8 +69,9 @@ class JsonReader {
   // violates a constraint. `message` states the constraint. `member`, if given, is appended to the
   // JSON path in the error's location.
   Status ValidationError(std::string_view message, std::string_view member = {}) const;
-  // Returns the error for an unrecognized member.
-  Status UnknownField(std::string_view key) const;
+  // Returns the error for an unrecognized member, whose value must be unread. Instead skips a
+  // member of the outermost object for which IsHarmlessOption is true.
+  Status UnknownField(std::string_view key);
   // Returns the error for a member that is recognized but not supported.
   Status Unsupported(std::string_view message) const;
 

@@ -12,9 +12,18 @@
 namespace vectron::api::rest {
 namespace {
 
+// Maps the older names of settings, which Qdrant still accepts, to the current ones.
+std::string_view CurrentNameOf(std::string_view key) {
+  if (key == "optimizer_config") return "optimizers_config";
+  if (key == "quantization") return "quantization_config";
+  const bool has_unit = IsOneOf(key, {"full_scan_threshold_kb", "indexing_threshold_kb",
+                                      "max_segment_size_kb", "memmap_threshold_kb"});
+  return has_unit ? key.substr(0, key.rfind('_')) : key;
+}
+
 Status ReadHnsw(JsonReader* json, model::IndexSettings* hnsw) {
   return json->ReadObject([&](std::string_view key) -> Status {
-    VECTRON_RETURN_IF_ERROR(ReadMessageField(json, key, hnsw));
+    VECTRON_RETURN_IF_ERROR(ReadMessageField(json, CurrentNameOf(key), hnsw));
     if (key == "m" && hnsw->has_m()) {
       hnsw->set_m_is_zero(hnsw->m() == 0);
       if (hnsw->m_is_zero()) hnsw->clear_m();
@@ -58,7 +67,7 @@ Status ReadIndexSetting(JsonReader* json, std::string_view key, Settings* settin
 Status ReadOptimizer(JsonReader* json, Declared::Optimizer* optimizer) {
   return json->ReadObject([&](std::string_view key) -> Status {
     if (key != "max_optimization_threads" || json->Peek() != JsonReader::Kind::kString) {
-      return ReadMessageField(json, key, optimizer);
+      return ReadMessageField(json, CurrentNameOf(key), optimizer);
     }
     std::string text;
     VECTRON_RETURN_IF_ERROR(json->ReadString(&text));
@@ -146,6 +155,7 @@ Status CheckExpiryPatch(const model::Expiry& patch, const model::Expiry& current
 }  // namespace
 
 Status ReadCollectionSetting(JsonReader* json, std::string_view key, Declared* collection) {
+  key = CurrentNameOf(key);
   if (key == "rescoring_strategy") return ReadMessageField(json, key, collection);
   if (key != "optimizers_config") return ReadIndexSetting(json, key, collection);
   return json->TryReadNull() ? OkStatus()
