@@ -135,15 +135,12 @@ def test_only_selected_fields_and_existing_points_count_toward_budgets(make_serv
         results = call("/query/batch", {"searches": [query | {"with_payload": ["k"]}] * 101})
         assert [result["points"][0]["payload"] for result in results] == [{"k": 1}] * 101
 
-    # A page that exceeds the memory budget ends early.
+    # A page that exceeds the memory budget is read in parts.
     for first in range(0, 10_000, 2_000):
         call("", {"points": [{"id": first + i, "vector": {}} for i in range(2_000)]}, "PUT")
-    pages, offset = [], 0
-    while offset is not None:
-        page = call("/scroll", {"limit": 100_000, "offset": offset})
-        pages.append([point["id"] for point in page["points"]])
-        offset = page["next_page_offset"]
-    assert len(pages) > 1 and sum(pages, []) == list(range(10_000))
+    page = call("/scroll", {"limit": 100_000})
+    assert [point["id"] for point in page["points"]] == list(range(10_000))
+    assert page["next_page_offset"] is None
 
 
 def test_large_limits_are_accepted_within_the_budgets(make_server):

@@ -182,6 +182,13 @@ Status Scroll(Rpc<pb::ScrollPoints, pb::ScrollResponse> rpc, const RequestOption
     VECTRON_ASSIGN_OR_RETURN(read.query.order_by, ToOrderBy(request.order_by()));
   }
   const auto fill = [read](const gateway::RecordsResult& result, pb::ScrollResponse* out) {
+    // Clients take a short page for the last one, and a message cannot be streamed as in REST.
+    if (result.next.has_value() && result.records.size() < read.query.limit) {
+      return MakeError(Reason::kResponseTooLarge,
+                       fmt::format("only {} of the page's points fit in one response; lower the "
+                                   "limit and follow next_page_offset, or use the REST API",
+                                   result.records.size()));
+    }
     if (result.next.has_value())
       FillPointId(rest::EncodeCursor(*result.next), out->mutable_next_page_offset());
     return FillRecords(result, read.payload, read.vectors, out->mutable_result());

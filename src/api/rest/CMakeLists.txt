@@ -58,6 +58,7 @@ vectron_library(vectron_api_rest
     rest_api.cc
     rest_metrics.cc
     router.cc
+    scroll_stream.cc
     service_routes.cc
     snapshot_routes.cc
     tenant_routes.cc

@@ -59,6 +59,7 @@ class Call {
   // `result` is JSON text with further information about the error.
   void SendError(const Status& status, std::string_view result = "null");
   void Send(HttpResponse response);
+  double ReportedSeconds() const;  // For the `time` of the response.
   // Adds a header to the response, whether it is a success or an error.
   void AddHeader(std::string name, std::string value);
   // Keeps the decoded request's memory accounted for until the call is destroyed.
@@ -68,7 +69,6 @@ class Call {
 
  private:
   double SecondsSinceReceived() const;
-  double ReportedSeconds() const;  // For the `time` of the response.
   void FinishTrace(const Status& outcome);
   void RunOnCodecThread(FairExecutor::Task step);
 

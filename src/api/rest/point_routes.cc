@@ -8,6 +8,7 @@
 #include "api/rest/qdrant_json/fields.h"
 #include "api/rest/qdrant_json/points_json.h"
 #include "api/rest/rest_api.h"
+#include "api/rest/scroll_stream.h"
 #include "api/rest/write_result.h"
 #include "model/payload/json_writer.h"
 #include "model/validation.h"
@@ -78,35 +79,38 @@ void GetPoint(const RestContext& context, const CallPtr& call) {
       }));
 }
 
-void SendScrollPage(const CallPtr& call, const gateway::RecordsResult& result,
-                    const ScrollRequestBody& request) {
-  AddSessionHeader(call, result.token);
-  std::string out;
+// Encodes one part of the response that Call::SendOk would send for the whole page.
+StatusOr<std::string> EncodeScrollPart(const Call& call, const ScrollRequestBody& request,
+                                       const gateway::RecordsResult& part, bool is_first,
+                                       bool is_last) {
+  std::string out = is_first ? R"({"result":{"points":[)" : "";
   JsonWriter json(&out);
-  json.Begin('{').Key("points").Begin('[');
-  for (const Record& record : result.records) {
-    const Status status = WriteRecord(record, request.payload, request.vectors, &json);
-    if (!status.ok()) return call->SendError(status);
-  }
+  // Only the last part can be empty.
+  if (!is_first && !part.records.empty()) out.push_back(',');
+  for (const Record& record : part.records)
+    VECTRON_RETURN_IF_ERROR(WriteRecord(record, request.payload, request.vectors, &json));
+  if (!is_last) return out;
   json.End(']').Key("next_page_offset");
-  result.next.has_value() ? json.Value(EncodeCursor(*result.next)) : json.Null();
-  json.End('}');
-  call->SendOk(std::move(out));
+  part.next.has_value() ? json.Value(EncodeCursor(*part.next)) : json.Null();
+  json.End('}').Key("status").Value("ok").Key("time").Value(call.ReportedSeconds()).End('}');
+  return out;
 }
 
+// Clients take a page with fewer points than they asked for as the last one, so it is never cut.
 void Scroll(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, ScrollRequestBody request, ParseScroll(call->request().body));
   options.tenants = std::move(request.tenants);
-  const ScrollQuery query = request.query;
-  const Select select = MakeSelect(request.payload, request.vectors);
-  call->session()->Scroll(
-      call->param(0), query, select, std::move(options),
-      OnSuccess<gateway::RecordsResult>(
-          call, [call, request = std::move(request)](const gateway::RecordsResult& result) {
-            SendScrollPage(call, result, request);
-          }));
+  ScrollStream::Options stream{.query = request.query,
+                               .point_count = request.query.limit,
+                               .select = MakeSelect(request.payload, request.vectors),
+                               .request = std::move(options)};
+  stream.encode = [call, request = std::move(request)](const gateway::RecordsResult& part,
+                                                       bool is_first, bool is_last) {
+    return EncodeScrollPart(*call, request, part, is_first, is_last);
+  };
+  ScrollStream::Start(call, std::move(stream), context.runtime);
 }
 
 void Count(const RestContext& context, const CallPtr& call) {

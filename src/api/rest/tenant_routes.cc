@@ -10,9 +10,8 @@
 #include "api/rest/qdrant_json/message_json.h"
 #include "api/rest/qdrant_json/settings_json.h"
 #include "api/rest/rest_api.h"
+#include "api/rest/scroll_stream.h"
 #include "api/rest/write_result.h"
-#include "base/logging.h"
-#include "gateway/catalog_snapshot.h"
 #include "gateway/collection_requests.h"
 #include "gateway/settings_change.h"
 #include "gateway/shard_views.h"
@@ -139,73 +138,33 @@ void PutTenantLimits(const RestContext& context, const CallPtr& call) {
                           OnSuccess<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
 }
 
-// Streams a tenant's points as JSON lines, from one view of each shard. It reads the next page
-// while the client receives the last one. An error after the first page, such as a lost view,
-// closes the connection, so that the response is incomplete.
-class TenantExport : public std::enable_shared_from_this<TenantExport> {
- public:
-  // `options.deadline` gives the time that each page may take.
-  TenantExport(CallPtr call, RequestOptions options, const Clock* clock)
-      : call_(std::move(call)),
-        options_(std::move(options)),
-        page_timeout_(options_.deadline - clock->Now()),
-        clock_(*clock) {
-    options_.normalize_cosine = false;
-    options_.views = std::make_shared<gateway::ShardViews>(ViewLease::kLong);
-    gateway::EnsureCatalogSnapshot(gateway::CatalogSnapshot::Pin::kAfterFirstConfirmation,
-                                   &options_.catalog);
+StatusOr<std::string> EncodeJsonLines(const gateway::RecordsResult& part, bool /*is_first*/,
+                                      bool /*is_last*/) {
+  std::string lines;
+  for (const Record& record : part.records) {
+    std::string line;
+    JsonWriter json(&line);
+    VECTRON_RETURN_IF_ERROR(
+        WriteRecord(record, PayloadSelector::All(), VectorSelector::All(), &json));
+    lines.append(line).push_back('\n');
   }
+  return lines;
+}
 
-  void ReadPage(std::optional<PointId> from) {
-    constexpr uint32_t kPagePoints = 256;
-    options_.deadline = clock_.Now() + page_timeout_;
-    call_->session()->Scroll(
-        call_->param(0), {std::move(from), kPagePoints}, {.payload = true, .vectors = true},
-        options_,
-        OnResult<gateway::RecordsResult>(
-            call_, [self = shared_from_this()](const StatusOr<gateway::RecordsResult>& page) {
-              const Status status = page.ok() ? self->SendPage(*page) : page.status();
-              if (status.ok()) return;
-              if (!self->has_responded_) return self->call_->SendError(status);
-              VECTRON_LOG_WARN("request {}: the export has failed: {}", self->call_->request().id,
-                               status.ToString());
-            }));
-  }
-
- private:
-  Status SendPage(const gateway::RecordsResult& page) {
-    std::string lines;
-    for (const Record& record : page.records) {
-      std::string line;
-      JsonWriter json(&line);
-      VECTRON_RETURN_IF_ERROR(
-          WriteRecord(record, PayloadSelector::All(), VectorSelector::All(), &json));
-      lines.append(line).push_back('\n');
-    }
-    if (!std::exchange(has_responded_, true)) {
-      call_->Send(
-          {.content_type = "application/jsonl", .streamed_bytes = HttpResponse::kUnknownLength});
-    }
-    auto proceed = [self = shared_from_this(), next = page.next, memory = page.memory] {
-      if (next.has_value()) return self->ReadPage(next);
-      self->call_->exchange().SendBodyChunk("", [self] {});
-    };
-    lines.empty() ? proceed()
-                  : call_->exchange().SendBodyChunk(std::move(lines), std::move(proceed));
-    return OkStatus();
-  }
-
-  const CallPtr call_;
-  RequestOptions options_;
-  const Duration page_timeout_;
-  const Clock& clock_;
-  bool has_responded_ = false;
-};
-
+// Streams a tenant's points as JSON lines, from one view of each shard.
 void ExportTenant(const RestContext& context, const CallPtr& call) {
+  constexpr uint32_t kPartPoints = 256;
   VECTRON_ASSIGN_OR_SEND(call, RequestOptions options,
                          ParseTenantOptions(context, *call, kReadParams));
-  std::make_shared<TenantExport>(call, std::move(options), context.runtime)->ReadPage(std::nullopt);
+  options.normalize_cosine = false;
+  options.views = std::make_shared<gateway::ShardViews>(ViewLease::kLong);
+  ScrollStream::Start(call,
+                      {.query = {.limit = kPartPoints},
+                       .select = {.payload = true, .vectors = true},
+                       .request = std::move(options),
+                       .content_type = "application/jsonl",
+                       .encode = EncodeJsonLines},
+                      context.runtime);
 }
 
 // Qdrant's routes ---------------------------------------------------------------------------------
