@@ -74,8 +74,10 @@ void StartBatch(const std::shared_ptr<Batch>& batch) {
                            request.aborts_on_failed_condition};
   Callback<MergedWriteResult> on_written = [batch](StatusOr<MergedWriteResult> written) {
     const Status& status = written.ok() ? written->status : written.status();
-    if (ReasonOf(status) == Reason::kNotAtomic && !batch->request.must_be_atomic)
+    if (ReasonOf(status) == Reason::kNotAtomic && !batch->request.must_be_atomic) {
+      DetachFromClient(&batch->options);
       return ContinueBatch(batch);
+    }
     BatchResult result{.status = status, .is_atomic = true};
     if (status.ok()) {
       result.token = written->token;

@@ -47,8 +47,11 @@ struct FieldModel {
 struct RequestOptions {
   // kNoDeadline selects the gateway's default timeout.
   Deadline deadline = kNoDeadline;
-  // Reads only. May be null. The caller sets the flag to true to cancel the request, which then
-  // usually fails with CANCELLED. Must remain valid until the callback runs.
+  // For a write by filter or a batch, which take several steps. If set, each step has this much
+  // time, and `deadline` does not end the write.
+  std::optional<Duration> step_timeout = {};
+  // May be null. The caller sets the flag to true to cancel the request, which then usually fails
+  // with CANCELLED. Must remain valid until the callback runs. A write of several steps ignores it.
   const std::atomic<bool>* cancelled = nullptr;
   Consistency consistency = Consistency::kLinearizable;
   SessionToken session;        // Used with Consistency::kSession.

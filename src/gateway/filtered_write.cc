@@ -11,6 +11,7 @@
 #include <variant>
 #include <vector>
 
+#include "base/logging.h"
 #include "base/task.h"
 #include "gateway/catalog_snapshot.h"
 #include "gateway/merge.h"
@@ -47,6 +48,9 @@ class FilteredWrite {
               "the write by filter is only partially done ({} points changed); retry it to finish",
               result_.changed_count),
           result_.changed_count);
+      // The client may be gone. The log must not have the message, which may quote payloads.
+      VECTRON_LOG_WARN("a write by filter in collection '{}' has stopped after {} points: {}",
+                       collection_, result_.changed_count, OutcomeOf(status));
     }
     co_return std::move(result_);
   }
@@ -173,12 +177,18 @@ class FilteredWrite {
 
 }  // namespace
 
+void DetachFromClient(RequestOptions* options) {
+  options->cancelled = nullptr;
+  if (options->step_timeout.has_value()) options->deadline = kNoDeadline;
+}
+
 void WriteByFilter(DataGateway* gateway, std::string collection, WriteOp op, FilterRef filter,
                    RequestOptions options, Callback<MergedWriteResult> done) {
   // The client's session deduplicates retries of one write. Each page is a separate write, so the
   // pages cannot use that session.
   options.write_session = {};
   options.origin = RequestOptions::Origin::kFilteredWrite;
+  DetachFromClient(&options);
   EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
   StartOwned(std::make_unique<FilteredWrite>(gateway, std::move(collection), std::move(op),
                                              std::move(filter), std::move(options)),

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <atomic>
 #include <utility>
 
 #include "gateway/aggregation_request.h"
@@ -63,7 +64,7 @@ class GatewayImpl final : public Gateway {
 
   void Write(std::string collection, WriteOp op, RequestOptions options,
              Callback<MergedWriteResult> done) override {
-    options.deadline = WriteDeadline(options.deadline);
+    BoundStep(core_.options().write_timeout, &options);
     if (MustLocatePoints(op, options.tenants)) {
       return LocatePointsAndWrite(this, std::move(collection), std::move(op), std::move(options),
                                   std::move(done));
@@ -132,7 +133,7 @@ class GatewayImpl final : public Gateway {
 
   void Scroll(std::string collection, ScrollQuery query, Select select, RequestOptions options,
               Callback<RecordsResult> done) override {
-    options.deadline = ReadDeadline(options.deadline);
+    BoundStep(core_.options().read_timeout, &options);
     if (query.from.has_value()) QualifyCursor(options, &*query.from);
     if (options.tenants.size() == 1) {
       done = [done = std::move(done)](StatusOr<RecordsResult> page) mutable {
@@ -361,6 +362,14 @@ class GatewayImpl final : public Gateway {
                                                   std::move(options), std::move(done)));
   }
 
+  void CancelWritesAt(Deadline deadline) override {
+    if (deadline > core_.clock().Now()) {
+      core_.timers().RunAt(deadline, [this] { is_stopping_ = true; });
+    } else {
+      is_stopping_ = true;
+    }
+  }
+
   NodeId node() const override { return core_.options().node; }
 
  private:
@@ -397,6 +406,13 @@ class GatewayImpl final : public Gateway {
   }
   Deadline WriteDeadline(Deadline deadline) const {
     return DeadlineOrDefault(deadline, core_.options().write_timeout);
+  }
+
+  // Sets the deadline of a call that may be a step of a longer write, and ends it at shutdown.
+  void BoundStep(milliseconds default_timeout, RequestOptions* options) const {
+    if (options->deadline == kNoDeadline)
+      options->deadline = core_.clock().Now() + options->step_timeout.value_or(default_timeout);
+    if (options->cancelled == nullptr) options->cancelled = &is_stopping_;
   }
 
   // Called after a metadata change. Refreshes the cluster map (this gateway's cached copy of the
@@ -556,6 +572,7 @@ class GatewayImpl final : public Gateway {
         .Start(std::move(done));
   }
 
+  std::atomic<bool> is_stopping_{false};
   Core core_;
 };
 

@@ -101,6 +101,10 @@ class Gateway : public DataGateway {
   virtual void CompactShard(std::string collection, ShardId shard, RequestOptions options,
                             Callback<CompactReport> done) = 0;
 
+  // Makes the writes that no client can cancel (see DetachFromClient) fail from `deadline` on. A
+  // node calls this when it shuts down, so wrappers of the gateway do not forward it.
+  virtual void CancelWritesAt(Deadline /*deadline*/) {}
+
   // Returns this node's id.
   virtual NodeId node() const = 0;
 };

@@ -757,6 +757,7 @@ void Node::Stop(std::chrono::milliseconds grace) {
   const Deadline deadline = runtime_->Now() + grace;
   // Stop backups before the servers, so that requests waiting for a backup job get a response.
   backups_->Stop();
+  if (gateway_ != nullptr) gateway_->CancelWritesAt(deadline);
   {
     // Stop both servers concurrently; in sequence they could take twice the grace period.
     Thread grpc_stop = runtime_->StartThread("grpc-stop", ThreadPriority::kNormal, [this, grace] {
@@ -765,6 +766,7 @@ void Node::Stop(std::chrono::milliseconds grace) {
     if (rest_server_ != nullptr) rest_server_->Stop();
     grpc_stop.Join();
   }
+  if (gateway_ != nullptr) gateway_->CancelWritesAt(runtime_->Now());
   if (embedder_ != nullptr) embedder_->Stop();
   if (reranker_ != nullptr) reranker_->Stop();
   if (worker_ != nullptr) {

@@ -43,8 +43,8 @@ class Rpc {
   bool is_cancelled() const { return call_->cancelled().load(); }
 
   // Builds the request options from the call's deadline and the request's `timeout` field. Qdrant's
-  // `wait`, `ordering` and read consistency fields are ignored, because Vectron's guarantees are
-  // always at least as strong as those that these fields can request.
+  // `ordering` and read consistency fields are ignored, as is mostly `wait`, because Vectron's
+  // guarantees are always at least as strong as those that these fields can request.
   StatusOr<gateway::RequestOptions> Options() const {
     const Deadline client_deadline = call_->DeadlineFromNow();
     gateway::RequestOptions options{.deadline = client_deadline,
@@ -59,6 +59,10 @@ class Rpc {
         rest::SetTimeout(fields.timeout(), started_at_, &options);
         options.deadline = std::min(options.deadline, client_deadline);
       }
+    }
+    if constexpr (requires { fields.has_wait(); }) {
+      rest::SetStepTimeout(!fields.has_wait() || fields.wait(), context_->default_timeout,
+                           &options);
     }
     VECTRON_ASSIGN_OR_RETURN(options.tenants, TenantsIn(fields));
     return options;

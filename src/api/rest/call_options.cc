@@ -130,6 +130,11 @@ StatusOr<gateway::RequestOptions> ParseCallOptions(const Call& call,
     VECTRON_RETURN_IF_ERROR(
         ApplyQueryParam(*param, name, value, call.request().received_at, &options));
   }
+  const auto waits = [](const auto& param) {
+    return param.first != "wait" || param.second != "false";
+  };
+  SetStepTimeout(std::all_of(call.query().begin(), call.query().end(), waits), default_timeout,
+                 &options);
   if (options.consistency == Consistency::kSession) {
     if (call.request().session_token.empty()) {
       return InvalidArgument("consistency 'session' needs the header Vectron-Session");
@@ -142,6 +147,12 @@ StatusOr<gateway::RequestOptions> ParseCallOptions(const Call& call,
 void SetTimeout(uint64_t seconds, TimePoint received_at, gateway::RequestOptions* options) {
   options->timeout_s = seconds;
   options->deadline = received_at + std::chrono::seconds(std::min(seconds, kTimeoutSecondsMax));
+}
+
+void SetStepTimeout(bool waits, Duration default_timeout, gateway::RequestOptions* options) {
+  if (waits && options->timeout_s.has_value()) return;
+  const std::chrono::seconds timeout(std::min(options->timeout_s.value_or(0), kTimeoutSecondsMax));
+  options->step_timeout = std::max<Duration>(default_timeout, timeout);
 }
 
 Deadline DeadlineOf(const Call& call, Duration default_timeout) {

@@ -45,6 +45,9 @@ StatusOr<gateway::RequestOptions> ParseCallOptions(const Call& call,
                                                    Duration default_timeout);
 // Applies a timeout that the client specified.
 void SetTimeout(uint64_t seconds, TimePoint received_at, gateway::RequestOptions* options);
+// Lets a write of several steps run to its end, unless its client waits for it and has specified a
+// timeout. Call it after SetTimeout.
+void SetStepTimeout(bool waits, Duration default_timeout, gateway::RequestOptions* options);
 // Returns the call's deadline without parsing the other options. Ignores an invalid timeout
 // parameter, which ParseCallOptions reports.
 Deadline DeadlineOf(const Call& call, Duration default_timeout);
