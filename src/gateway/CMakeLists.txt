@@ -19,6 +19,7 @@ vectron_library(vectron_gateway
     partial_write.cc
     query/distance_matrix.cc
     query/vector_math.cc
+    query/facet.cc
     query/formula.cc
     query/fusion.cc
     query/group_executor.cc

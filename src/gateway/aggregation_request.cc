@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 
+#include "gateway/merge.h"
 #include "gateway/retry.h"
 #include "model/cluster_version.h"
 #include "model/payload/filter_index_options.h"
@@ -10,14 +11,6 @@
 
 namespace vectron::gateway {
 namespace {
-
-// Sorts `counts` by descending frequency, with ties in value order, and keeps the first `limit` (0
-// keeps all).
-void KeepMostFrequent(uint32_t limit, std::vector<std::pair<AggregationValue, uint64_t>>* counts) {
-  std::stable_sort(counts->begin(), counts->end(),
-                   [](const auto& a, const auto& b) { return a.second > b.second; });
-  if (limit != 0 && counts->size() > limit) counts->resize(limit);
-}
 
 // Returns the first `limit` tenants of all parts. A tenant that spans shards is listed by each.
 std::vector<TenantUsage> MergeTenants(const std::vector<Part<AggregationOperation>*>& parts,
@@ -59,17 +52,24 @@ Status AggregationOperation::RequireFeatures(ClusterVersion version) const {
   return counts_terms ? RequireFeature(kTextSearch, version) : OkStatus();
 }
 
-void AggregationOperation::Begin(Core&, const CollectionView& collection) {
+void AggregationOperation::Begin(Core& core, const CollectionView& collection) {
   sent_query_ = query_;
   AddIndexOptions(collection->payload_schema, &sent_query_.filter);
-  limit_ = 0;
   auto* spec = std::get_if<FieldAggregation>(&sent_query_.spec);
   if (spec == nullptr) return;
   spec->merges_uuids = HasUuidIndex(collection->payload_schema, spec->path);
-  if (HasOnePart(collection)) return;
+  const bool has_pages = IsEnabled(kPagedFacets, collection.map->cluster_version);
+  spec->counts_fractions = has_pages;
+  if (HasOnePart(collection) && !spec->from.has_value()) return;
   // Ask each shard for the counts of all values, and apply the limit after merging. A value can be
-  // among the most frequent overall without being among the most frequent in every shard.
-  limit_ = std::exchange(spec->limit, 0);
+  // among the most frequent overall without being among the most frequent in any shard.
+  spec->limit = 0;
+  if (!has_pages) return;
+  // The shards, the responses and the merge each hold the values once or twice.
+  const size_t bytes_max =
+      std::min(core.limits().response_bytes_max, options.budget->memory_bytes_left() / 8);
+  const size_t part_count = Split({}, ShardsOfTenants(*collection.info, options.tenants)).size();
+  spec->page_bytes_max = bytes_max / part_count + 1;
 }
 
 void AggregationOperation::Send(cluster::WorkerApi& worker, const Part<AggregationOperation>& part,
@@ -91,8 +91,10 @@ void AggregationOperation::Finish(Core&, const std::vector<Part<AggregationOpera
   if (const auto* failed = FirstFailure(parts)) return reply_(failed->outcome.status());
   MergedAggregationResult result;
   result.token = SessionTokenOf(parts);
+  const auto* const facet = std::get_if<FieldAggregation>(&query_.spec);
   if (parts.size() == 1) {
     result.aggregation = std::move(parts[0]->outcome->aggregation);
+    if (facet != nullptr) KeepMostFrequent(facet->limit, &result.aggregation.counts);
     return reply_(std::move(result));
   }
   if (const auto* spec = std::get_if<TenantAggregation>(&query_.spec)) {
@@ -100,15 +102,18 @@ void AggregationOperation::Finish(Core&, const std::vector<Part<AggregationOpera
     return reply_(std::move(result));
   }
   std::map<AggregationValue, uint64_t> counts;
+  std::optional<AggregationValue>& next = result.aggregation.next;
   for (const Part<AggregationOperation>* part : parts) {
+    const std::optional<AggregationValue>& own_next = part->outcome->aggregation.next;
+    if (own_next.has_value() && (!next.has_value() || *own_next < *next)) next = own_next;
     result.aggregation.point_count += part->outcome->aggregation.point_count;
     result.aggregation.length_sum += part->outcome->aggregation.length_sum;
     for (const auto& [value, count] : part->outcome->aggregation.counts) counts[value] += count;
   }
-  result.aggregation.counts.assign(counts.begin(), counts.end());
-  if (std::holds_alternative<FieldAggregation>(query_.spec)) {
-    KeepMostFrequent(limit_, &result.aggregation.counts);
-  }
+  // The sums are complete only up to the end of the shortest page.
+  result.aggregation.counts.assign(counts.begin(),
+                                   next.has_value() ? counts.lower_bound(*next) : counts.end());
+  if (facet != nullptr) KeepMostFrequent(facet->limit, &result.aggregation.counts);
   reply_(std::move(result));
 }
 

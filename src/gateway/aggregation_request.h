@@ -8,7 +8,8 @@
 
 namespace vectron::gateway {
 
-// Runs an aggregation on every shard and sums the counts (see FanOut).
+// Runs an aggregation on every shard and sums the counts (see FanOut). For a facet over several
+// shards, it returns the most frequent values of one page (see CountFacet).
 class AggregationOperation : public BroadcastRead {
  public:
   using Response = cluster::AggregationResponse;
@@ -33,8 +34,6 @@ class AggregationOperation : public BroadcastRead {
   AggregationQuery query_;
   AggregationQuery sent_query_;  // `query_` as sent to the shards in the current attempt.
   Callback<MergedAggregationResult> reply_;
-  // How many of the most frequent values to keep after merging the shards' counts. 0 means all.
-  uint32_t limit_ = 0;
 };
 
 }  // namespace vectron::gateway

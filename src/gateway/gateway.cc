@@ -15,6 +15,7 @@
 #include "gateway/locate_points.h"
 #include "gateway/memory_bytes.h"
 #include "gateway/query/distance_matrix.h"
+#include "gateway/query/facet.h"
 #include "gateway/query/query_dispatch.h"
 #include "gateway/query/query_plan.h"
 #include "gateway/query/text_search.h"
@@ -165,8 +166,19 @@ class GatewayImpl final : public Gateway {
                  Callback<MergedAggregationResult> done) override {
     options.deadline = ReadDeadline(options.deadline);
     done = WithBudget(collection, &options, std::move(done));
-    RunOperation(&core_, AggregationOperation(std::move(collection), std::move(query),
-                                              std::move(options), std::move(done)));
+    if (!std::holds_alternative<FieldAggregation>(query.spec) ||
+        options.origin == RequestOptions::Origin::kInternalRead) {
+      return RunOperation(&core_, AggregationOperation(std::move(collection), std::move(query),
+                                                       std::move(options), std::move(done)));
+    }
+    RunStages<MergedAggregationResult>(
+        collection, std::move(query), std::move(options),
+        std::mem_fn(&StrictModeChecker::CheckAggregation),
+        [this, collection](const AggregationQuery& facet, const RequestOptions& stage,
+                           auto finish) {
+          CountFacet(this, core_.limits(), collection, facet, stage).Start(std::move(finish));
+        },
+        std::move(done));
   }
 
   void Query(std::string collection, std::vector<QueryTree> queries, Select select,

@@ -196,6 +196,14 @@ void TruncatePage(size_t bytes_max, ScrollPage* page) {
   }
 }
 
+void KeepMostFrequent(uint32_t limit, std::vector<std::pair<AggregationValue, uint64_t>>* counts) {
+  std::stable_sort(counts->begin(), counts->end(),
+                   [](const auto& a, const auto& b) { return a.second > b.second; });
+  if (limit == 0 || counts->size() <= limit) return;
+  counts->resize(limit);
+  counts->shrink_to_fit();
+}
+
 void MergeSessionToken(const SessionToken& other, SessionToken* token) {
   if (other.seen.empty()) return;
   auto& seen = token->seen;

@@ -51,6 +51,10 @@ std::vector<Record> MergeByOrderValue(const std::vector<ScrollPage*>& pages, boo
 // Truncates the page to at most `bytes_max` bytes of records, but always keeps the first record.
 void TruncatePage(size_t bytes_max, ScrollPage* page);
 
+// Sorts `counts` by descending frequency, and keeps the first `limit` (0 keeps all). Ties keep
+// their order.
+void KeepMostFrequent(uint32_t limit, std::vector<std::pair<AggregationValue, uint64_t>>* counts);
+
 // Merges `other` into `token`, keeping the larger log index for each shard.
 void MergeSessionToken(const SessionToken& other, SessionToken* token);
 

@@ -33,6 +33,7 @@ inline void TakeTexts(GroupQuery* query, std::vector<TextSlot>* slots) {
   TakeTexts(&query->query, slots);
 }
 inline void TakeTexts(MatrixQuery*, std::vector<TextSlot>*) {}
+inline void TakeTexts(AggregationQuery*, std::vector<TextSlot>*) {}
 
 // Implements Gateway::Embed. `options` must have a deadline.
 void EmbedTexts(Core* core, std::string collection, std::vector<TextSlot> slots, TextRole role,

@@ -19,7 +19,7 @@ using ClusterVersion = uint32_t;
 
 // The versions that this build supports.
 inline constexpr ClusterVersion kClusterVersionMin = 1;
-inline constexpr ClusterVersion kClusterVersionMax = 2;
+inline constexpr ClusterVersion kClusterVersionMax = 3;
 
 // A version-gated feature is anything that an older node would reject, ignore or evaluate
 // differently, such as a catalog command, a shard command format, a file format, text analyzer
@@ -36,6 +36,10 @@ inline constexpr Feature kPinnedViews{2, "pinned read views"};
 inline constexpr Feature kStoredShardKeys{2, "stored shard keys"};
 inline constexpr Feature kNodeCompaction{2, "compaction of former replicas"};
 inline constexpr Feature kTextSearch{2, "full-text search"};
+inline constexpr Feature kPagedFacets{3, "facets in pages"};
+inline constexpr Feature kSymbolTerms{3, "words with symbols in the default analyzer"};
+inline constexpr Feature kCodeTokenizer{3, "the tokenizer 'code'"};
+inline constexpr Feature kNestedIndexes{3, "the option 'nested' of a payload index"};
 inline constexpr Feature kEmptiedSources{2, "recovery of a lost source of a resharding"};
 
 // Use this to choose between an old and a new format or behavior.

@@ -343,12 +343,19 @@ struct ScrollPage {
   std::optional<SearchExplanation> explanation = {};
 };
 
+// uint64_t is used only for integers above INT64_MAX, and double only for numbers that are neither.
+using AggregationValue = std::variant<std::string, int64_t, bool, uint64_t, double>;
+
 // Counts the points that have each value of a payload field (a facet).
 struct FieldAggregation {
-  PayloadPath path;     // A field of strings, integers or booleans.
+  PayloadPath path;     // A field of strings, numbers or booleans.
   uint32_t limit = 10;  // Number of most frequent values to return. 0 returns all.
-  // Count all spellings of a UUID under its canonical form. Set by the gateway.
-  bool merges_uuids = false;
+  // The gateway sets the remaining members.
+  bool merges_uuids = false;      // Count all spellings of a UUID under its canonical form.
+  bool counts_fractions = false;  // Release 2.0 cannot read them in a response.
+  // If not 0, the shard ignores `limit`, and returns the smallest values that fit in this size.
+  uint64_t page_bytes_max = 0;
+  std::optional<AggregationValue> from = {};  // The start of that page, inclusive.
 };
 // For each dimension in `indices`, counts the points whose sparse vector contains that dimension.
 struct SparseIndexAggregation {
@@ -377,19 +384,18 @@ struct AggregationQuery {
       spec;
   FilterRef filter = {};  // Must be empty for the last two.
 };
-// uint64_t is used only for integers above INT64_MAX.
-using AggregationValue = std::variant<std::string, int64_t, bool, uint64_t>;
 struct AggregationResult {
   // Number of points that match the filter. A SparseIndexAggregation counts only the points that
   // have a vector in the field `vector_name`, and a TermAggregation those that have a term.
   uint64_t point_count = 0;
-  // For a FieldAggregation, sorted by descending count and then by value. For a
-  // SparseIndexAggregation, one entry per element of `indices`, in the same order. For an
-  // IdSetAggregation or a TermAggregation, sorted by set name or term, without zero counts of
-  // terms.
+  // For a FieldAggregation, sorted by descending count and then by value, except that a shard's
+  // page is in value order. For a SparseIndexAggregation, one entry per element of `indices`, in
+  // the same order. For an IdSetAggregation or a TermAggregation, sorted by set name or term,
+  // without zero counts of terms.
   std::vector<std::pair<AggregationValue, uint64_t>> counts;
   std::vector<TenantUsage> tenants = {};  // For a TenantAggregation.
   uint64_t length_sum = 0;                // For a TermAggregation, the total length of the texts.
+  std::optional<AggregationValue> next = {};  // The start of a FieldAggregation's next page.
 };
 
 enum class Consistency {

@@ -1,5 +1,7 @@
 #include "api/qdrant_grpc/results.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <optional>
 #include <string>
@@ -134,8 +136,10 @@ void FillFacetValue(const AggregationValue& value, pb::FacetValue* out) {
     out->set_integer_value(*integer);
   } else if (const auto* boolean = std::get_if<bool>(&value)) {
     out->set_bool_value(*boolean);
+  } else if (const auto* fraction = std::get_if<double>(&value)) {
+    // The message has no field for a fraction, or for an integer above INT64_MAX.
+    out->set_string_value(fmt::to_string(*fraction));
   } else {
-    // The message has no field for an integer above INT64_MAX.
     out->set_string_value(std::to_string(std::get<uint64_t>(value)));
   }
 }

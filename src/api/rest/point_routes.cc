@@ -141,7 +141,12 @@ void Facet(const RestContext& context, const CallPtr& call) {
             json.Begin('{').Key("hits").Begin('[');
             for (const auto& [value, count] : result.aggregation.counts) {
               json.Begin('{').Key("value");
-              std::visit([&json](const auto& facet_value) { json.Value(facet_value); }, value);
+              if (const auto* fraction = std::get_if<double>(&value)) {
+                // Qdrant's clients accept only strings, integers and booleans here.
+                json.Value(std::string_view(fmt::to_string(*fraction)));
+              } else {
+                std::visit([&json](const auto& facet_value) { json.Value(facet_value); }, value);
+              }
               json.Key("count").Value(count).End('}');
             }
             json.End(']').End('}');

@@ -1,5 +1,6 @@
 #include "cluster/peer/convert_worker.h"
 
+#include <cmath>
 #include <optional>
 #include <string>
 #include <type_traits>
@@ -423,6 +424,24 @@ Status UnpackRecords(const peer::Records& message, size_t* remaining, std::vecto
   return OkStatus();
 }
 
+void PackValue(const AggregationValue& value, peer::ValueCount* out) {
+  if (const auto* text = std::get_if<std::string>(&value)) return out->set_text(*text);
+  if (const auto* integer = std::get_if<int64_t>(&value)) return out->set_integer(*integer);
+  if (const auto* large = std::get_if<uint64_t>(&value)) return out->set_unsigned_integer(*large);
+  if (const auto* fraction = std::get_if<double>(&value)) return out->set_fraction(*fraction);
+  out->set_boolean(std::get<bool>(value));
+}
+
+StatusOr<AggregationValue> UnpackValue(const peer::ValueCount& message) {
+  if (message.has_text()) return AggregationValue(message.text());
+  if (message.has_integer()) return AggregationValue(message.integer());
+  if (message.has_unsigned_integer()) return AggregationValue(message.unsigned_integer());
+  if (message.has_boolean()) return AggregationValue(message.boolean());
+  if (message.has_fraction() && std::isfinite(message.fraction()))
+    return AggregationValue(message.fraction());
+  return InvalidArgument("unknown type of aggregated value");
+}
+
 }  // namespace
 
 void ToProto(const WriteRequest& value, peer::WriteRequest* out) {
@@ -639,6 +658,9 @@ void ToProto(const AggregationRequest& value, peer::AggregationRequest* out) {
     Pack(field->path, out->mutable_field()->mutable_path());
     out->mutable_field()->set_limit(field->limit);
     out->mutable_field()->set_merges_uuids(field->merges_uuids);
+    out->mutable_field()->set_counts_fractions(field->counts_fractions);
+    out->mutable_field()->set_page_bytes_max(field->page_bytes_max);
+    if (field->from.has_value()) PackValue(*field->from, out->mutable_field()->mutable_from());
   } else if (const auto* sparse = std::get_if<SparseIndexAggregation>(&value.query.spec)) {
     peer::AggregationRequest::SparseIndex* spec = out->mutable_sparse_index();
     spec->set_vector_name(sparse->vector_name);
@@ -668,6 +690,11 @@ Status FromProto(const peer::AggregationRequest& message, AggregationRequest* ou
       auto& field = out->query.spec.emplace<FieldAggregation>();
       field.limit = message.field().limit();
       field.merges_uuids = message.field().merges_uuids();
+      field.counts_fractions = message.field().counts_fractions();
+      field.page_bytes_max = message.field().page_bytes_max();
+      if (message.field().has_from()) {
+        VECTRON_ASSIGN_OR_RETURN(field.from, UnpackValue(message.field().from()));
+      }
       return Unpack(message.field().path(), &field.path);
     }
     case peer::AggregationRequest::kSparseIndex: {
@@ -702,18 +729,11 @@ void ToProto(const AggregationResponse& value, peer::AggregationResponse* out) {
   out->set_length_sum(value.aggregation.length_sum);
   EncodeTenantUsage(value.aggregation.tenants, out->mutable_tenants());
   for (const auto& [key, count] : value.aggregation.counts) {
-    peer::AggregationResponse::Count* entry = out->add_counts();
+    peer::ValueCount* entry = out->add_counts();
     entry->set_count(count);
-    if (const auto* text = std::get_if<std::string>(&key)) {
-      entry->set_text(*text);
-    } else if (const auto* integer = std::get_if<int64_t>(&key)) {
-      entry->set_integer(*integer);
-    } else if (const auto* unsigned_integer = std::get_if<uint64_t>(&key)) {
-      entry->set_unsigned_integer(*unsigned_integer);
-    } else {
-      entry->set_boolean(std::get<bool>(key));
-    }
+    PackValue(key, entry);
   }
+  if (value.aggregation.next.has_value()) PackValue(*value.aggregation.next, out->mutable_next());
 }
 
 Status FromProto(const peer::AggregationResponse& message, AggregationResponse* out) {
@@ -723,18 +743,12 @@ Status FromProto(const peer::AggregationResponse& message, AggregationResponse* 
   out->aggregation.tenants = DecodeTenantUsage(message.tenants());
   auto& counts = out->aggregation.counts;
   counts.reserve(static_cast<size_t>(message.counts_size()));
-  for (const peer::AggregationResponse::Count& entry : message.counts()) {
-    if (entry.has_text()) {
-      counts.emplace_back(entry.text(), entry.count());
-    } else if (entry.has_integer()) {
-      counts.emplace_back(entry.integer(), entry.count());
-    } else if (entry.has_unsigned_integer()) {
-      counts.emplace_back(entry.unsigned_integer(), entry.count());
-    } else if (entry.has_boolean()) {
-      counts.emplace_back(entry.boolean(), entry.count());
-    } else {
-      return InvalidArgument("unknown type of aggregated value");
-    }
+  for (const peer::ValueCount& entry : message.counts()) {
+    VECTRON_ASSIGN_OR_RETURN(AggregationValue value, UnpackValue(entry));
+    counts.emplace_back(std::move(value), entry.count());
+  }
+  if (message.has_next()) {
+    VECTRON_ASSIGN_OR_RETURN(out->aggregation.next, UnpackValue(message.next()));
   }
   return OkStatus();
 }

@@ -13,7 +13,7 @@ namespace vectron::gateway {
 
 bool GroupCollector::AddToGroup(PayloadValue value) {
   std::string_view text;
-  AggregationValue key;
+  FilterValue key;
   if (value.get(text) == simdjson::SUCCESS) {
     const auto uuid = options_.merges_uuids ? CanonicalPayloadUuid(text) : std::nullopt;
     key = uuid.value_or(std::string(text));
@@ -110,7 +110,7 @@ StatusOr<std::vector<GroupsResult::Group>> GroupCollector::Take(bool with_payloa
   std::vector<GroupsResult::Group> result;
   for (Group& group : groups_) {
     GroupsResult::Group& output = result.emplace_back();
-    output.value = std::move(group.value);
+    std::visit([&](auto& value) { output.value = std::move(value); }, group.value);
     for (const size_t hit : group.hits) {
       bytes += ContentBytes(hits_[hit].record);
       if (bytes > bytes_max) {

@@ -55,7 +55,7 @@ class GroupCollector {
 
  private:
   struct Group {
-    AggregationValue value;
+    FilterValue value;
     std::vector<size_t> hits;  // Indices into hits_.
   };
 

@@ -24,6 +24,7 @@ inline void ResolveTextQueries(const cluster::CollectionInfo& info, GroupQuery* 
   ResolveTextQueries(info, &query->query);
 }
 inline void ResolveTextQueries(const cluster::CollectionInfo&, MatrixQuery*) {}
+inline void ResolveTextQueries(const cluster::CollectionInfo&, AggregationQuery*) {}
 
 // Sets the search of a node with a text query, after asking the shards for the statistics of its
 // terms. The pointers must stay valid until the task ends. Errors: those of TextPlan::Make.

@@ -3,6 +3,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -10,54 +12,64 @@
 #include "base/budget.h"
 #include "base/error.h"
 #include "index/postings/postings.h"
+#include "index/postings/terms.h"
 #include "model/data_ops.h"
 
 namespace vectron::shard {
 
-// Computes the facet counts of one payload field: for each string, integer or boolean value, the
-// number of points that have it. Keeps the most frequent values. Not thread-safe.
+// Computes the facet counts of one payload field: for each string, number or boolean, the number of
+// points that have it. Keeps either the most frequent values, or one page of consecutive values.
+// Not thread-safe.
 class FacetCounter {
  public:
   using ValueCount = std::pair<AggregationValue, uint64_t>;
 
-  // Counts the `selected` points, which are live, in a VALUES index. Keeps `aggregation.limit`
-  // values, or all of them if the limit is 0.
-  FacetCounter(const FieldAggregation& aggregation, size_t bytes_max,
+  // Counts the `selected` points, which are live, in a VALUES index. The pointers must stay valid
+  // for the lifetime of this object.
+  FacetCounter(const FieldAggregation* aggregation, size_t bytes_max,
                const index::Postings* postings, const index::NumberSet* selected)
-      : limit_(aggregation.limit),
-        merges_uuids_(aggregation.merges_uuids),
+      : spec_(*aggregation),
         bytes_max_(bytes_max),
         postings_(*postings),
         selected_(*selected),
         counter_(*postings, index::LiveNumbers(), selected) {}
 
-  // Returns the values most frequent first, with ties broken by value. Call it once. Fails with
-  // RESPONSE_TOO_LARGE if the kept values exceed `bytes_max`, or if the request's budget runs out.
-  StatusOr<std::vector<ValueCount>> Count(const std::vector<std::string>& scopes);
+  // Sets `counts` and `next` of the result. Call it once. Fails with RESPONSE_TOO_LARGE if the most
+  // frequent values exceed `bytes_max`, or if the request's budget runs out.
+  Status Count(const std::vector<std::string>& scopes, AggregationResult* result);
 
  private:
   static bool IsMoreFrequent(const ValueCount& a, const ValueCount& b);
   static size_t BytesOf(const ValueCount& value_count);
 
-  Status CountScope(const std::string& scope);
-  Status CountStrings(const std::string& scope);
+  bool is_paged() const { return spec_.page_bytes_max != 0; }
+  bool IsAfterPage(const AggregationValue& value) const { return next_ && value >= *next_; }
+
+  // Counts the UUIDs that have other spellings, each with all its spellings.
+  Status CountUuids(const std::string& scope);
+  // Counts the values of one type, in ascending order.
+  Status CountValues(const std::string& scope, index::ValueTag tag);
   Status Add(AggregationValue value, uint64_t count);
   Status Keep(ValueCount value_count);
 
-  const uint32_t limit_;
-  const bool merges_uuids_;  // Whether all spellings of a UUID count as one value.
+  const FieldAggregation& spec_;
   const size_t bytes_max_;
   const index::Postings& postings_;
   const index::NumberSet& selected_;
   const index::PostingCounter counter_;
 
+  std::set<std::string> merged_uuids_;  // Of the current scope.
+  MemoryCharge uuids_memory_;
   // With several scopes, no value's count is known before the end.
   bool has_several_scopes_ = false;
+  // Also holds a page, which then has all values in [spec_.from, next_) that were seen so far.
   std::map<AggregationValue, uint64_t> sums_;
-  MemoryCharge memory_;
+  size_t sums_bytes_ = 0;
+  std::optional<AggregationValue> next_;  // Only ever decreases.
+  MemoryCharge sums_memory_;
 
   size_t bytes_ = 0;
-  // The kept values. If limit_ is not 0, they form a heap with the least frequent value on top.
+  // The kept values. If the limit is not 0, they form a heap with the least frequent value on top.
   std::vector<ValueCount> top_counts_;
 };
 

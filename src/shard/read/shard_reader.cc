@@ -243,10 +243,8 @@ StatusOr<AggregationResult> ShardReader::AggregateBy(const FieldAggregation& spe
   VECTRON_ASSIGN_OR_RETURN(const NumberSet selected,
                            FilterEvaluator(&context_, limits.tenant).Select(filter));
   AggregationResult result{.point_count = selected.size()};
-  const auto count = [&](const auto& values, const auto& scopes) -> Status {
-    VECTRON_ASSIGN_OR_RETURN(
-        result.counts, FacetCounter(spec, limits.bytes_max, &values, &selected).Count(scopes));
-    return OkStatus();
+  const auto count = [&](const auto& values, const auto& scopes) {
+    return FacetCounter(&spec, limits.bytes_max, &values, &selected).Count(scopes, &result);
   };
   VECTRON_RETURN_IF_ERROR(WithValues(spec.path, limits.tenant, selected, count));
   return result;
