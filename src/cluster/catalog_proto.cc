@@ -24,7 +24,7 @@ StatusOr<PayloadIndex> PayloadIndexFromProto(const ::vectron::internal::PayloadI
   const uint32_t tokenizer = in.text().tokenizer();
   if (!IsEnumValue(in.type(), PayloadType::kUuid) ||
       (in.has_memory() && !IsEnumValue(in.memory(), MemoryPlacement::kPinned)) ||
-      (tokenizer != 0 && !IsEnumValue(tokenizer, Tokenizer::kAuto))) {
+      (tokenizer != 0 && !IsEnumValue(tokenizer, Tokenizer::kCode))) {
     return Malformed("payload index");
   }
   return ToPayloadIndex(in);

@@ -43,6 +43,15 @@ void QualifyCursor(const RequestOptions& options, PointId* id) {
   if (options.tenants.size() == 1) *id = id->WithTenant(options.tenants.front());
 }
 
+// A new index gets the latest default analyzer. An existing one keeps its own, because applications
+// create their indexes again at each start, which must not rebuild them.
+void ChooseAnalyzer(const PayloadSchema& schema, const std::string& field, ClusterVersion version,
+                    TextAnalysis* text) {
+  const auto existing = schema.find(field);
+  if (existing != schema.end() && existing->second.text == *text) return;
+  text->keeps_symbols = text->tokenizer == Tokenizer::kAuto && IsEnabled(kSymbolTerms, version);
+}
+
 class GatewayImpl final : public Gateway {
  public:
   explicit GatewayImpl(GatewayOptions options) : core_(std::move(options)) {}
@@ -502,6 +511,15 @@ class GatewayImpl final : public Gateway {
                                             : OkStatus();
           });
       if (!allowed.ok()) return done(allowed);
+      if (change.index.has_value()) {
+        // A placement driver of release 2.0 would ignore the options that it does not know.
+        const ClusterVersion version = view.map->cluster_version;
+        const StatusOr<PayloadPath> field = PayloadPath::Parse(change.field);
+        const Status valid =
+            field.ok() ? CheckPayloadIndex(*field, *change.index, version) : field.status();
+        if (!valid.ok()) return done(valid);
+        ChooseAnalyzer(view->payload_schema, change.field, version, &change.index->text);
+      }
       change.collection = view->config.name;
       SendClusterChange(std::move(change), deadline, std::move(done));
     };

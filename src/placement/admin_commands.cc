@@ -151,12 +151,11 @@ StatusOr<AdminPlan> PlanChange(const cluster::PublishCollection& change, const C
 
 StatusOr<AdminPlan> PlanChange(const cluster::SetPayloadIndex& change, const ClusterView& view) {
   cluster::SetPayloadIndex normalized = change;
-  VECTRON_RETURN_IF_ERROR(PayloadPath::Parse(change.field).status());
+  VECTRON_ASSIGN_OR_RETURN(const PayloadPath field, PayloadPath::Parse(change.field));
   if (normalized.index.has_value()) {
     VECTRON_RETURN_IF_ERROR(NormalizePayloadIndex(&*normalized.index));
-    if (normalized.index->text.scoring) {
-      VECTRON_RETURN_IF_ERROR(RequireFeature(kTextSearch, view.catalog().cluster_version));
-    }
+    VECTRON_RETURN_IF_ERROR(
+        CheckPayloadIndex(field, *normalized.index, view.catalog().cluster_version));
   }
   return AdminPlan{commands::SetPayloadIndex(normalized)};
 }

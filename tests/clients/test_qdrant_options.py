@@ -268,3 +268,17 @@ def test_new_settings_are_stored(client):
     assert config.rescoring_strategy == "by_shard"
     client.update_collection("c", rescoring_strategy=m.RescoringStrategy.AUTO)
     assert client.get_collection("c").config.rescoring_strategy is None
+
+
+@pytest.mark.parametrize("datatype", ["turbo8", "turbo16"])
+def test_new_datatypes_and_index_options_are_stored(client, datatype):
+    client.create_collection("new", m.VectorParams(size=1, distance="Dot", datatype=datatype))
+    schema = m.TextIndexParams(type="text", tokenizer="code", nested="files")
+    client.create_payload_index("new", "files[].source", schema)
+    with pytest.raises(Exception, match="not inside"):
+        client.create_payload_index("new", "source", schema)
+    info = client.get_collection("new")
+    client.delete_collection("new")
+    params = info.payload_schema["files[].source"].params
+    assert info.config.params.vectors.datatype == datatype
+    assert (params.tokenizer, params.nested) == ("code", "files")

@@ -178,6 +178,53 @@ def test_locations_out_of_range_match_nothing(shared_server, tmp_path, area):
             assert engine.count({"filter": {"must": [{"is_empty": {"key": "v"}}]}}) == 2, engine
 
 
+def assert_same_matches(shared_server, tmp_path, indexes, payloads, conditions):
+    points = [{"id": i, "vector": {}, "payload": each} for i, each in enumerate(payloads)]
+    found = []
+    for engine in Qdrant(tmp_path, indexes), Vectron(shared_server, indexes):
+        with contextlib.closing(engine):
+            engine.write("upsert", {"points": points})
+            filters = [{clause: [each]} for each in conditions for clause in ("must", "must_not")]
+            found.append(
+                [
+                    (each, [row[0] for row in engine.scroll(SCROLL_ALL | {"filter": each})])
+                    for each in filters
+                ]
+            )
+    assert found[0] == found[1]
+
+
+def test_the_code_tokenizer_splits_identifiers_as_in_qdrant(shared_server, tmp_path):
+    texts = """getUserName get_user_name getusername userName __init__ HTTPServer getURLsFor URLs
+        utf8 Vec3D 0xFF_FF 1_000 2dArray OAuth2Token iOS XMLIs ÉtéChaud a.b::c C++""".split()
+    texts += ["call getUserName now", "name user get"]
+    words = "user name username init http server urls ls vec3 d ff 1000 array auth2 os is chaud c"
+    queries = [*texts, *words.split(), "user name", "name now", "call getusername now"]
+    assert_same_matches(
+        shared_server,
+        tmp_path,
+        {"v": {"type": "text", "tokenizer": "code", "phrase_matching": True}},
+        [{"v": text} for text in texts],
+        [{"key": "v", "match": {k: q}} for q in queries for k in ("text", "text_any", "phrase")],
+    )
+
+
+def test_a_nested_index_tests_each_element_as_in_qdrant(shared_server, tmp_path):
+    arrays = [[{"t": "red pear"}], [{"t": "red"}, {"t": "pear"}], [{"t": "red"}, {}], []]
+    inner = {"must": [{"key": "t", "match": {"text": "red pear"}}]}
+    assert_same_matches(
+        shared_server,
+        tmp_path,
+        {"a[].t": {"type": "text", "nested": "a"}},
+        [{}] + [{"a": each} for each in arrays],
+        [
+            {"key": "a[].t", "match": {"text": "red pear"}},
+            {"is_empty": {"key": "a[].t"}},
+            {"nested": {"key": "a", "filter": inner}},
+        ],
+    )
+
+
 # In these sentences, "|" marks a word boundary that is written without a space.
 SENTENCES = [
     "서버|가 API|를 호출",

@@ -6,6 +6,8 @@ import random
 import pytest
 from qdrant_client import QdrantClient, models
 
+from vectron_tools.polling import wait_until
+
 SCORING = {"type": "text", "scoring": True}
 WORDS = "red green blue cat dog bird run sleep sing".split()
 

@@ -269,6 +269,12 @@ class FilterCompiler {
     // can produce single characters, which are not indexed, so tokenize the text again as a query.
     // With kAuto, that gives bigrams, which fewer texts contain.
     const Tokenizer tokenizer = analyzer.analysis().tokenizer;
+    if (tokenizer == Tokenizer::kCode && match->phrase.size() == 1) {
+      // As in Qdrant, a phrase of one word also finds that word as a whole identifier.
+      match->kind = MatchText::Kind::kAll;
+      match->tokens = std::exchange(match->phrase, {});
+      return;
+    }
     const bool is_multilingual =
         tokenizer == Tokenizer::kMultilingual || tokenizer == Tokenizer::kAuto;
     match->tokens = is_phrase && !is_multilingual ? match->phrase : tokens_as(Role::kQuery);

@@ -15,11 +15,15 @@
 namespace vectron {
 namespace {
 
-// Returns null if `path` has no index of this type. The paths "a" and "a[]" are equivalent.
+// The paths "a" and "a[]" are equivalent.
+std::string OtherSpellingOf(const std::string& path) {
+  return path.ends_with("[]") ? path.substr(0, path.size() - 2) : path + "[]";
+}
+
+// Returns null if `path` has no index of this type.
 const PayloadIndex* FindIndex(const PayloadSchema& schema, const std::string& path,
                               PayloadType type) {
-  const std::string alias = path.ends_with("[]") ? path.substr(0, path.size() - 2) : path + "[]";
-  for (const auto it : {schema.find(path), schema.find(alias)}) {
+  for (const auto it : {schema.find(path), schema.find(OtherSpellingOf(path))}) {
     if (it != schema.end() && it->second.type == type) return &it->second;
   }
   return nullptr;
@@ -60,18 +64,72 @@ void CollectOptions(const PayloadSchema& schema, const model::Filter& filter,
   }
 }
 
+// Returns the path of the array whose elements the index on `path` tests separately, or "".
+std::string NestedArrayOf(const PayloadSchema& schema, const std::string& path) {
+  for (const auto it : {schema.find(path), schema.find(OtherSpellingOf(path))}) {
+    if (it == schema.end() || it->second.nested.empty()) continue;
+    return ParseNestedPath(it->second.nested).value_or(PayloadPath()).ToString();
+  }
+  return {};
+}
+
+// Turns the conditions on fields with a `nested` index into nested conditions, where that matters:
+// the others already match if one element does. Returns true if `filter` changed.
+bool NestConditions(const PayloadSchema& schema, const std::string& outer, model::Filter* filter) {
+  const auto is_text = [](const model::Predicate& predicate) { return predicate.has_text(); };
+  bool has_changed = false;
+  for (auto* clause : {filter->mutable_must(), filter->mutable_must_not(), filter->mutable_should(),
+                       filter->mutable_min_should()}) {
+    for (model::Condition& condition : *clause) {
+      if (condition.has_filter()) {
+        std::string inner = outer;
+        if (condition.has_nested_path())
+          inner +=
+              ParseNestedPath(condition.nested_path()).value_or(PayloadPath()).ToString() + ".";
+        has_changed |= NestConditions(schema, inner, condition.mutable_filter());
+        continue;
+      }
+      const auto& predicates = condition.field().predicates();
+      if (!condition.field().has_is_empty() &&
+          std::none_of(predicates.begin(), predicates.end(), is_text)) {
+        continue;
+      }
+      const StatusOr<PayloadPath> field = PayloadPath::Parse(condition.field().path());
+      if (!field.ok()) continue;
+      const std::string path = outer + field->ToString();
+      const std::string array = NestedArrayOf(schema, path);
+      if (array.size() <= outer.size()) continue;
+      model::FieldCondition element = condition.field();
+      element.set_path(path.substr(array.size() + 1));
+      condition.set_nested_path(array.substr(outer.size()));
+      *condition.mutable_filter()->add_must()->mutable_field() = std::move(element);
+      has_changed = true;
+    }
+  }
+  return has_changed;
+}
+
+bool ApplyNestedIndexes(const PayloadSchema& schema, FilterRef* filter) {
+  const auto is_nested = [](const auto& field) { return !field.second.nested.empty(); };
+  if (filter->empty() || std::none_of(schema.begin(), schema.end(), is_nested)) return false;
+  model::Filter message = filter->message();
+  if (!NestConditions(schema, "", &message)) return false;
+  *filter = FilterRef::Of(std::move(message));
+  return true;
+}
+
 }  // namespace
 
 bool AddIndexOptions(const PayloadSchema& schema, FilterRef* filter) {
+  if (filter->message().has_options()) return false;
+  const bool is_nested = ApplyNestedIndexes(schema, filter);
   const auto has_options = [](const auto& field) {
     return field.second.type == PayloadType::kText || field.second.type == PayloadType::kUuid;
   };
-  if (filter->message().has_options() || std::none_of(schema.begin(), schema.end(), has_options)) {
-    return false;
-  }
+  if (std::none_of(schema.begin(), schema.end(), has_options)) return is_nested;
   NeededOptions needed;
   CollectOptions(schema, filter->message(), "", &needed);
-  if (needed.text_fields.empty() && needed.uuid_fields.empty()) return false;
+  if (needed.text_fields.empty() && needed.uuid_fields.empty()) return is_nested;
   model::Filter message = filter->message();
   for (const auto& [path, analysis] : needed.text_fields) {
     auto* const field = message.mutable_options()->add_text_fields();

@@ -8,6 +8,7 @@
 namespace vectron {
 
 // Copies the options of the text and UUID indexes that `filter` uses from `schema` into `filter`.
+// Also rewrites the conditions on fields whose index has the option `nested`.
 // Returns true if `filter` changed. A filter that already has index options is left unchanged.
 //
 // These options, such as the tokenizer, affect what a condition matches. Shards do not store index

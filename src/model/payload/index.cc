@@ -10,6 +10,8 @@
 #include <span>
 #include <utility>
 
+#include "model/payload/filter.h"
+
 namespace vectron {
 namespace {
 
@@ -28,7 +30,7 @@ constexpr Name<PayloadType> kTypeNames[] = {
 constexpr Name<Tokenizer> kTokenizerNames[] = {
     {Tokenizer::kWord, "word"},     {Tokenizer::kWhitespace, "whitespace"},
     {Tokenizer::kPrefix, "prefix"}, {Tokenizer::kMultilingual, "multilingual"},
-    {Tokenizer::kAuto, "auto"},
+    {Tokenizer::kAuto, "auto"},     {Tokenizer::kCode, "code"},
 };
 constexpr Name<MemoryPlacement> kMemoryNames[] = {
     {MemoryPlacement::kCold, "cold"},
@@ -105,6 +107,7 @@ void SortUnique(std::vector<std::string>* list) {
 Status NormalizeText(TextAnalysis* text) {
   if (TokenizerName(text->tokenizer).empty()) return InvalidArgument("unknown tokenizer");
   text->scoring |= text->tokenizer == Tokenizer::kAuto;
+  text->keeps_symbols &= text->tokenizer == Tokenizer::kAuto;
   if (text->min_token_len.value_or(0) > text->max_token_len.value_or(UINT32_MAX)) {
     return InvalidArgument(fmt::format("min_token_len is {}, which is more than max_token_len, {}",
                                        *text->min_token_len, *text->max_token_len));
@@ -158,7 +161,7 @@ Status CheckOptions(const PayloadIndex& index) {
 }
 
 size_t SchemaEntryBytes(std::string_view field, const PayloadIndex& index) {
-  size_t bytes = field.size();
+  size_t bytes = field.size() + index.nested.size();
   for (const std::string& word : index.text.stopwords) bytes += word.size();
   return bytes;
 }
@@ -199,6 +202,28 @@ Status NormalizePayloadIndex(PayloadIndex* index) {
         {{"field", "field_schema"}});
   }
   return NormalizeText(&index->text);
+}
+
+Status CheckPayloadIndex(const PayloadPath& field, const PayloadIndex& index,
+                         ClusterVersion version) {
+  if (index.text.scoring) VECTRON_RETURN_IF_ERROR(RequireFeature(kTextSearch, version));
+  if (index.text.keeps_symbols) VECTRON_RETURN_IF_ERROR(RequireFeature(kSymbolTerms, version));
+  if (index.text.tokenizer == Tokenizer::kCode)
+    VECTRON_RETURN_IF_ERROR(RequireFeature(kCodeTokenizer, version));
+  if (index.nested.empty()) return OkStatus();
+  VECTRON_ASSIGN_OR_RETURN(const PayloadPath array, ParseNestedPath(index.nested));
+  if (!field.ToString().starts_with(array.ToString() + ".")) {
+    return InvalidArgument(
+        fmt::format("the field '{}' is not inside the elements of '{}', which "
+                    "the option 'nested' names",
+                    field.ToString(), index.nested));
+  }
+  if (index.text.scoring) {
+    return MakeError(Reason::kUnsupported,
+                     "a text index cannot have both 'nested' and 'scoring', because the elements "
+                     "of an array are not scored separately");
+  }
+  return RequireFeature(kNestedIndexes, version);
 }
 
 Status PutPayloadIndex(const std::string& field, PayloadIndex index, PayloadSchema* schema) {

@@ -9,6 +9,8 @@
 #include <vector>
 
 #include "base/error.h"
+#include "model/cluster_version.h"
+#include "model/payload/path.h"
 
 // Definitions of payload indexes. Option names match the REST API, and an unset option has its
 // default value.
@@ -34,6 +36,7 @@ enum class Tokenizer : uint8_t {
   // For any language and for source code. Implies `scoring`, and is its default. Turns on folding
   // and English stemming unless they are set.
   kAuto = 5,
+  kCode = 6,  // Like kWord, but also splits identifiers at underscores and changes of case.
 };
 // Qdrant's setting for how much of an index is kept in memory.
 enum class MemoryPlacement : uint8_t { kCold = 1, kCached = 2, kPinned = 3 };
@@ -53,6 +56,9 @@ struct TextAnalysis {
   std::optional<std::string> stemmer;
   // Whether the tokens are meant for ranking. See TextAnalyzer for what that changes.
   bool scoring = false;
+  // For kAuto: whether words such as "C++" and ".NET" are tokens. The gateway sets it for each new
+  // index. The indexes of release 2.0 lack these tokens.
+  bool keeps_symbols = false;
 
   bool supports_phrases() const { return phrase_matching.value_or(scoring); }
   bool operator==(const TextAnalysis&) const = default;
@@ -64,6 +70,9 @@ struct PayloadIndex {
   std::optional<bool> lookup;  // kInteger only. Supports equality matches. Defaults to true.
   std::optional<bool> range;   // kInteger only. Supports range conditions. Defaults to true.
   TextAnalysis text;           // kText only.
+  // The path of an array that the field is inside, or empty. Each of its elements is then tested on
+  // its own (see AddIndexOptions).
+  std::string nested = {};
   // The remaining options are Qdrant's tuning hints. They are stored and returned to clients, but
   // have no effect. `is_tenant` says that most requests filter on one value of this field.
   // `is_principal` says that most requests filter on a range of its values.
@@ -96,6 +105,11 @@ StatusOr<MemoryPlacement> MemoryPlacementFromName(std::string_view name);
 // that equivalent definitions compare equal. Returns INVALID_ARGUMENT for an option that the index
 // type does not support, or for an invalid value.
 Status NormalizePayloadIndex(PayloadIndex* index);
+
+// Checks what depends on the indexed field or on the cluster. Errors:
+// INVALID_ARGUMENT if the field is not inside the array `nested`, UNSUPPORTED.
+Status CheckPayloadIndex(const PayloadPath& field, const PayloadIndex& index,
+                         ClusterVersion version);
 
 // Adds or replaces the index on `field`. Returns LIMIT_EXCEEDED and leaves `schema` unchanged if it
 // would exceed a limit.

@@ -34,6 +34,9 @@ void FillTextAnalysis(const TextAnalysis& text, Message* message) {
   for (const auto& word : text.stopwords) message->add_stopwords(word);
   if (text.stemmer) message->set_stemmer(*text.stemmer);
   message->set_scoring(text.scoring);
+  // Clients neither set nor see this option.
+  if constexpr (requires { message->keeps_symbols(); })
+    message->set_keeps_symbols(text.keeps_symbols);
 }
 
 template <typename Message>
@@ -42,6 +45,7 @@ void FillPayloadIndex(const PayloadIndex& index, Message* out) {
   if (index.prefix) out->set_prefix(*index.prefix);
   if (index.lookup) out->set_lookup(*index.lookup);
   if (index.range) out->set_range(*index.range);
+  out->set_nested(index.nested);
   if (index.is_tenant) out->set_is_tenant(*index.is_tenant);
   if (index.is_principal) out->set_is_principal(*index.is_principal);
   if (index.enable_hnsw) out->set_enable_hnsw(*index.enable_hnsw);
@@ -57,6 +61,7 @@ TextAnalysis ToTextAnalysis(const Message& message) {
   using payload_index_internal::ToEnum;
   TextAnalysis text;
   text.scoring = message.scoring();
+  if constexpr (requires { message.keeps_symbols(); }) text.keeps_symbols = message.keeps_symbols();
   if (text.scoring) text.tokenizer = Tokenizer::kAuto;
   if (message.tokenizer() != 0) text.tokenizer = ToEnum<Tokenizer>(message.tokenizer());
   if (message.has_min_token_len()) text.min_token_len = message.min_token_len();
@@ -80,6 +85,7 @@ PayloadIndex ToPayloadIndex(const Message& in) {
   if (in.has_prefix()) index.prefix = in.prefix();
   if (in.has_lookup()) index.lookup = in.lookup();
   if (in.has_range()) index.range = in.range();
+  index.nested = in.nested();
   if (in.has_is_tenant()) index.is_tenant = in.is_tenant();
   if (in.has_is_principal()) index.is_principal = in.is_principal();
   if (in.has_enable_hnsw()) index.enable_hnsw = in.enable_hnsw();

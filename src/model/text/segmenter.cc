@@ -188,6 +188,57 @@ void ForEachSegment(std::string_view text, VisitSegment visit) {
   }
 }
 
+SymbolForms SymbolFormsOf(std::string_view text, std::string_view word) {
+  SymbolForms forms;
+  if (absl::ascii_isdigit(word.front())) return forms;
+  const auto begin = static_cast<size_t>(word.data() - text.data());
+  if (begin > 0 && std::string_view(".#@$").find(text[begin - 1]) != std::string_view::npos) {
+    size_t previous = begin - 1;
+    while (previous > 0 && (text[--previous] & 0xC0) == 0x80) {
+    }
+    const std::string_view before = text.substr(previous, begin - 1 - previous);
+    // A repeated symbol is punctuation, as in "...and" or "##Title".
+    if (!before.starts_with(text[begin - 1])) {
+      forms.with_prefix = text.substr(begin - 1, word.size() + 1);
+      forms.is_prefix_inside = !before.empty() && IsWordCharacter(FirstCodePoint(before));
+    }
+  }
+  const std::string_view rest = text.substr(begin + word.size());
+  for (const std::string_view suffix : {"++", "+", "#"}) {
+    if (!rest.starts_with(suffix)) continue;
+    // Before another word, the symbol joins the two, as in "a+b" or "issue#12". But see "C++20".
+    const std::string_view next = rest.substr(suffix.size());
+    if (next.empty() || WritingOf(FirstCodePoint(next)) != Writing::kSpaced || suffix == "++" ||
+        (suffix == "#" && word.size() == 1)) {
+      forms.with_suffix = text.substr(begin, word.size() + suffix.size());
+    }
+    break;
+  }
+  return forms;
+}
+
+void ForEachIdentifierPart(std::string_view identifier,
+                           absl::FunctionRef<void(std::string_view)> visit) {
+  if (absl::ascii_isdigit(identifier.front())) return visit(identifier);
+  for (std::string_view rest = identifier; !rest.empty();) {
+    ConsumeWhile(&rest, [](int32_t c) { return c == '_'; });
+    if (rest.empty()) return;
+    const char* const begin = rest.data();
+    for (int32_t previous = ConsumeCodePoint(&rest); !rest.empty() && rest.front() != '_';) {
+      std::string_view after = rest;
+      const int32_t c = ConsumeCodePoint(&after);
+      // The "s" of "URLs" does not make a word of "Ls".
+      const bool is_plural = after.starts_with('s') && !u_islower(FirstCodePoint(after.substr(1)));
+      if (u_isupper(c) &&
+          (!u_isupper(previous) || (u_islower(FirstCodePoint(after)) && !is_plural)))
+        break;
+      previous = c;
+      rest = after;
+    }
+    visit({begin, rest.data()});
+  }
+}
+
 void ForEachOneCharacterWord(std::string_view text,
                              absl::FunctionRef<void(std::string_view)> visit) {
   // The first syllables of the particles that Korean attaches to nouns.

@@ -28,6 +28,21 @@ using VisitSegment = absl::FunctionRef<void(std::string_view segment, SegmentKin
 // Visits words and characters in text order. Takes linear time.
 void ForEachSegment(std::string_view text, VisitSegment visit);
 
+// A word together with the symbols beside it that change its meaning. Empty if there are none.
+struct SymbolForms {
+  std::string_view with_prefix;  // ".NET", "#include", "@user" or "$HOME".
+  std::string_view with_suffix;  // "C++", "C#" or "Disney+".
+  // Whether the prefix follows another word, as in "ASP.NET" or "end.Next".
+  bool is_prefix_inside = false;
+};
+// `word` is a segment of `text` of the kind kWord. The results point into `text`.
+SymbolForms SymbolFormsOf(std::string_view text, std::string_view word);
+
+// Splits an identifier for Tokenizer::kCode: at underscores, and before a capital letter that
+// starts a word, as in "get|User" and "HTTP|Server". A number such as "0xFF" is one part.
+void ForEachIdentifierPart(std::string_view identifier,
+                           absl::FunctionRef<void(std::string_view)> visit);
+
 // Visits the Chinese, Japanese and Korean characters that are probably words of their own, although
 // they have neighbors. Bigrams would find such a word only beside the same neighbor.
 void ForEachOneCharacterWord(std::string_view text,

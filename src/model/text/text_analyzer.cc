@@ -45,6 +45,8 @@ void Split(std::string_view text, IsPart&& is_part, Visit&& visit) {
   if (begin != nullptr) visit(std::string_view(begin, static_cast<size_t>(text.data() - begin)));
 }
 
+bool IsIdentifierCharacter(int32_t c) { return c == '_' || IsWordCharacter(c); }
+
 bool HasSpacelessScript(std::string_view word) {
   while (!word.empty()) {
     if (IsScriptWithoutSpaces(ConsumeCodePoint(&word))) return true;
@@ -100,7 +102,11 @@ class TextAnalyzer::Tokenization {
     const bool has_supplements = role_ == Role::kDocument || role_ == Role::kRanking;
     ForEachSegment(text, [&](std::string_view segment, SegmentKind kind) {
       using enum SegmentKind;
-      if (kind == kWord) return EmitWord(segment);
+      const bool keeps_symbols = analyzer_.analysis_.keeps_symbols;
+      if (kind == kWord)
+        return keeps_symbols ? EmitWordWithSymbols(text, segment) : EmitWord(segment);
+      // EmitWordWithSymbols has covered "C++" and "C#".
+      if (keeps_symbols && (segment.ends_with('+') || segment.ends_with('#'))) return;
       if (kind == kLoneCharacter || (kind == kCharacter && !is_query_)) {
         ++length_;
         return EmitCharacters(segment, 1);
@@ -126,8 +132,36 @@ class TextAnalyzer::Tokenization {
           if (terms_ == Terms::kWordsAndParts) return AnalyzeSpacelessText(word);
           ForEachDictionaryWord(word, emit);
         });
+      case Tokenizer::kCode:
+        return Split(text, IsIdentifierCharacter,
+                     [this](std::string_view identifier) { AnalyzeIdentifier(identifier); });
       default:
         return Split(text, IsWordCharacter, emit);
+    }
+  }
+
+  void AnalyzeIdentifier(std::string_view identifier) {
+    size_t part_count = 0;
+    ForEachIdentifierPart(identifier, [&](std::string_view part) {
+      ++part_count;
+      EmitWord(part);
+    });
+    if (part_count > 1 && (role_ == Role::kDocument || role_ == Role::kRanking))
+      EmitForms(identifier, SegmentKind::kIdentifier);
+  }
+
+  // A stored "C++" is found by both "C" and "C++", and a filter for "C++" finds only that.
+  void EmitWordWithSymbols(std::string_view text, std::string_view word) {
+    SymbolForms forms = role_ == Role::kPhrase ? SymbolForms() : SymbolFormsOf(text, word);
+    // A stored "ASP.NET" is found by ".NET", but a query for "config.yaml" also finds "config
+    // yaml".
+    if (is_query_ && forms.is_prefix_inside) forms.with_prefix = {};
+    if (role_ != Role::kQuery || (forms.with_prefix.empty() && forms.with_suffix.empty()))
+      EmitWord(word);
+    for (const std::string_view form : {forms.with_prefix, forms.with_suffix}) {
+      if (form.empty() || !Normalize(form)) continue;
+      analyzer_.FoldLate(&word_);
+      EmitToken(word_, {}, 1);
     }
   }
 
@@ -345,6 +379,7 @@ void TextAnalyzer::NormalizeWord(std::string* word) const {
         stemmer_ == "turkish" ? CaseFolding::kTurkish : CaseFolding::kDefault;
     return NormalizeCharacters(word, lowercase_ ? folding : CaseFolding::kNone);
   }
+  if (analysis_.tokenizer == Tokenizer::kCode) std::erase(*word, '_');
   if (ascii_folding_ && !analysis_.scoring) FoldToAscii(word);
   if (lowercase_) ToLower(word);
 }
@@ -368,10 +403,11 @@ void TextAnalyzer::ForEachTerm(std::string_view text, Role role, VisitTerm visit
   Tokenization tokenization(*this, text, role, Terms::kWordsAndParts, visit);
   if (is_auto_) return tokenization.Analyze(text);
   // These tokenizers normalize first, which moves the words. Small pieces limit the inaccuracy.
-  const bool splits_at_spaces = analysis_.tokenizer == Tokenizer::kWhitespace;
-  Split(
-      text, [&](int32_t c) { return splits_at_spaces ? !IsWhiteSpace(c) : IsWordCharacter(c); },
-      [&](std::string_view piece) { tokenization.Analyze(piece); });
+  const auto is_in_piece = [tokenizer = analysis_.tokenizer](int32_t c) {
+    if (tokenizer == Tokenizer::kWhitespace) return !IsWhiteSpace(c);
+    return tokenizer == Tokenizer::kCode ? IsIdentifierCharacter(c) : IsWordCharacter(c);
+  };
+  Split(text, is_in_piece, [&](std::string_view piece) { tokenization.Analyze(piece); });
 }
 
 std::vector<std::string> TextAnalyzer::Tokens(std::string_view text, Role role) const {

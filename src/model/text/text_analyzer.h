@@ -23,7 +23,8 @@ namespace vectron {
 // tokenizer also uses ICU's dictionaries to segment scripts that are written without spaces, such
 // as Chinese, Japanese and Thai. ICU has no Korean dictionary, so grammatical suffixes (particles)
 // are not split off Korean words. The kAuto tokenizer uses the segments of model/text/segmenter.h,
-// and also indexes each word without stemming, for prefixes and typos.
+// and also indexes each word without stemming, for prefixes and typos. The kCode tokenizer takes
+// the parts of identifiers as words, and also indexes each identifier as a whole.
 //
 // With `scoring`, a word is stemmed both before and after folding, and is compared with the stop
 // words before folding, so that folding only adds matches.

@@ -71,7 +71,7 @@ Status ReadFieldSchema(JsonReader* json, PayloadIndex* index) {
     if (key == "is_principal") return ReadOptionalBool(json, &index->is_principal);
     if (key == "enable_hnsw") return ReadOptionalBool(json, &index->enable_hnsw);
     if (key == "on_disk") return ReadOptionalBool(json, &index->on_disk);
-    if (key == "nested") return RejectUnlessNull(json, "nested indexes are");
+    if (key == "nested") return json->TryReadNull() ? OkStatus() : json->ReadString(&index->nested);
     if (key == "scoring") return ReadScoring(json, &index->text.scoring);
     has_tokenizer |= key == "tokenizer" && json->Peek() != JsonReader::Kind::kNull;
     if (key != "memory") return ReadTextOption(json, key, &index->text);
@@ -118,6 +118,7 @@ void WritePayloadIndex(const PayloadIndex& index, uint64_t indexed_count, JsonWr
       AppendTextOptions(index.text, &options);
       json->Raw(options);
     }
+    if (!index.nested.empty()) json->Key("nested").Value(std::string_view(index.nested));
     WriteOption("is_tenant", index.is_tenant, json);
     WriteOption("is_principal", index.is_principal, json);
     WriteOption("enable_hnsw", index.enable_hnsw, json);

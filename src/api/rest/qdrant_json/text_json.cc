@@ -103,6 +103,7 @@ StatusOr<AnalyzeRequest> ParseAnalyze(std::string_view body) {
   if (index->type != PayloadType::kText) return InvalidArgument("field_schema: expected type text");
   PayloadSchema schema;  // Applies the limits on an index.
   VECTRON_RETURN_IF_ERROR(PutPayloadIndex("", *index, &schema));
+  index->text.keeps_symbols = true;  // As in a new index.
   VECTRON_RETURN_IF_ERROR(NormalizePayloadIndex(&*index));
   request.analysis = std::move(index->text);
   return request;

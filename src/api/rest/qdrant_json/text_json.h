@@ -24,7 +24,7 @@ void WriteHighlights(const std::vector<Highlight>& highlights, JsonWriter* json)
 struct AnalyzeRequest {
   std::string text;
   std::optional<std::string> field;  // If set, its index has the options.
-  TextAnalysis analysis = {.tokenizer = Tokenizer::kAuto, .scoring = true};
+  TextAnalysis analysis = {.tokenizer = Tokenizer::kAuto, .scoring = true, .keeps_symbols = true};
 };
 StatusOr<AnalyzeRequest> ParseAnalyze(std::string_view body);
 // Returns the terms of `text` as a stored text and as a query.

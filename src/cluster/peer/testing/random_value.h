@@ -55,7 +55,7 @@ class RandomFiller {
   void Fill(FenceScope* value) { FillEnum(value, 0, 4); }
   void Fill(cluster::NodeState* value) { FillEnum(value, 1, 3); }
   void Fill(PayloadType* value) { FillEnum(value, 1, 8); }
-  void Fill(Tokenizer* value) { FillEnum(value, 1, 5); }
+  void Fill(Tokenizer* value) { FillEnum(value, 1, 6); }
   void Fill(MemoryPlacement* value) { FillEnum(value, 1, 3); }
   void Fill(Datatype* value) { FillEnum(value, 0, 2); }
   void Fill(VectorKind* value) { FillEnum(value, 1, 3); }
