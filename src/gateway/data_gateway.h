@@ -96,6 +96,11 @@ struct RequestOptions {
   std::shared_ptr<RequestTrace> trace = nullptr;
 };
 
+// Adds `warning` to the response of the client's request, if there is one.
+inline void AddWarning(const RequestOptions& options, const Warning& warning) {
+  if (options.trace != nullptr) options.trace->AddWarning(warning);
+}
+
 // The result of a write. If every shard applied it, `status` is OK and the lists are empty.
 // Otherwise, every id in the request is in exactly one list.
 struct MergedWriteResult {

@@ -115,6 +115,16 @@ void RequestTrace::Append(Stage stage) {
   ++record_.omitted_stage_count;
 }
 
+void RequestTrace::AddWarning(const Warning& warning) {
+  MutexLock lock(mutex_);
+  if (std::count(warnings_.begin(), warnings_.end(), warning) == 0) warnings_.push_back(warning);
+}
+
+std::vector<Warning> RequestTrace::warnings() const {
+  MutexLock lock(mutex_);
+  return warnings_;
+}
+
 RequestRecord RequestTrace::Read() const {
   MutexLock lock(mutex_);
   return record_;

@@ -12,6 +12,7 @@
 #include "base/error.h"
 #include "base/ids.h"
 #include "base/mutex.h"
+#include "gateway/warning.h"
 #include "model/data_ops.h"
 
 namespace vectron {
@@ -88,7 +89,7 @@ struct RequestRecord {
 // Writes the member "stages" of a JSON object, and "omitted_stage_count" unless that is 0.
 void WriteStages(const RequestRecord& record, JsonWriter* json);
 
-// Collects the RequestRecord of a request in progress. Thread-safe.
+// Collects the RequestRecord and the warnings of a request in progress. Thread-safe.
 class RequestTrace {
  public:
   // The request begins now. `clock` must outlive the trace.
@@ -106,6 +107,10 @@ class RequestTrace {
   void EndStage(std::string_view name);
   void AddStage(Stage stage);
 
+  // A warning is kept once, however often it is added.
+  void AddWarning(const Warning& warning);
+  std::vector<Warning> warnings() const;
+
   // Returns the record so far.
   RequestRecord Read() const;
   // Ends the stage "respond" and returns the record. Returns nullopt if the request has made no
@@ -119,6 +124,7 @@ class RequestTrace {
   const std::string id_;
   mutable Mutex mutex_;
   RequestRecord record_ ABSL_GUARDED_BY(mutex_);
+  std::vector<Warning> warnings_ ABSL_GUARDED_BY(mutex_);
   TimePoint last_end_ ABSL_GUARDED_BY(mutex_);
   bool is_finished_ ABSL_GUARDED_BY(mutex_) = false;
 };

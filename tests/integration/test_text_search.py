@@ -179,6 +179,47 @@ def test_a_phrase_needs_no_accents_and_inch_marks_start_none(make):
     assert db.ids('monitor de 27" o 32"') == [1]
 
 
+def test_filters_tell_words_with_symbols_from_those_without(make):
+    texts = ["C++ daily", "with C++, too", "in C#.", "on .NET, mostly", "C", "a net", "ASP.NET"]
+    db = make([*texts, "so...net", "C++20", "a+b", "#net @net"])
+
+    def matches(text, kind="text"):
+        body = {"filter": {"must": [{"key": "body", "match": {kind: text}}]}, "limit": 99}
+        return [point["id"] for point in db.call("POST", "/points/scroll", body)["points"]]
+
+    assert matches("c++") == matches("C++", "text_any") == [0, 1, 8]
+    assert (matches("C#"), matches(".NET"), matches("@net")) == ([2], [3, 6], [10])
+    assert (matches("C"), matches("net")) == ([0, 1, 2, 4, 8], [3, 5, 6, 7, 10])
+    assert matches("with C++", "phrase") == [1] and matches("with C#", "phrase") == []
+    assert matches("b+a") == [9]
+    assert set(db.ids(".NET")[:2]) == {3, 6}
+
+
+def test_an_index_of_cluster_version_2_keeps_its_analyzer_until_it_is_deleted(make_server):
+    server = make_server("--cluster-version-max", "2").start()
+    db = Texts(server, "c", [".NET", "net"])
+    for option in {"tokenizer": "code"}, {"nested": "a"}:
+        index = {"field_name": "a[].b", "field_schema": {"type": "text"} | option}
+        assert "cluster version" in db.call("PUT", "/index", index, status=400)
+    server.stop()
+    db.server = make_server().start()
+    wait_until(lambda: db.server.metric("vectron_cluster_version") > 2)
+
+    def count_after_creating_the_index():
+        db.call("PUT", "/index?wait=true", {"field_name": "body", "field_schema": SCORING})
+        condition = {"key": "body", "match": {"text": ".NET"}}
+        return db.call("POST", "/points/count", {"filter": {"must": [condition]}})["count"]
+
+    assert count_after_creating_the_index() == 2
+    db.call("DELETE", "/index/body")
+    assert count_after_creating_the_index() == 1
+
+
+def test_highlights_consider_the_end_of_a_text_with_many_matches(make):
+    db = make(["cat " * 11_000 + "and dog", "cat"])
+    assert "dog" in db.hits("cat dog", highlight=True)[0]["highlights"][0]["text"]
+
+
 def test_deleted_words_do_not_hide_the_completions_of_a_prefix(make):
     texts = [f"inv{n:04}" for n in range(1100)] + ["invoice"] + ["other"] * 9000
     db = make(texts, shard_number=1)

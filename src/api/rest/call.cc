@@ -4,6 +4,7 @@
 #include "api/rest/http/response.h"
 #include "api/rest/rest_metrics.h"
 #include "base/process_memory.h"
+#include "model/payload/json_writer.h"
 
 namespace vectron::api::rest {
 namespace {
@@ -61,7 +62,16 @@ void Call::RunOnCodecThread(FairExecutor::Task step) {
 }
 
 void Call::SendOk(std::string result, std::string_view extra) {
-  Send(MakeOkResponse(std::move(result), ReportedSeconds(), extra));
+  std::vector<gateway::Warning> warnings;
+  if (request().session != nullptr) warnings = request().session->trace().warnings();
+  if (warnings.empty()) return Send(MakeOkResponse(std::move(result), ReportedSeconds(), extra));
+  std::string members(extra);
+  JsonWriter json(&members);
+  json.Key("warnings").Begin('[');
+  for (const auto& [code, message] : warnings)
+    json.Begin('{').Key("code").Value(code).Key("message").Value(message).End('}');
+  json.End(']');
+  Send(MakeOkResponse(std::move(result), ReportedSeconds(), members));
 }
 
 void Call::SendError(const Status& status, std::string_view result) {

@@ -55,6 +55,7 @@ class Call {
   void Run(const MemoryCharge* result_memory, FairExecutor::Task step);
 
   // `result` is JSON text. `extra` optionally holds further top-level members of the response.
+  // The request's warnings are added to them.
   void SendOk(std::string result, std::string_view extra = {});
   // `result` is JSON text with further information about the error.
   void SendError(const Status& status, std::string_view result = "null");

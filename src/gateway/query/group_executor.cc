@@ -104,12 +104,13 @@ class RoundPlanner {
 
   // Takes the outcome of a round, and returns whether another is needed.
   bool Advance(const GroupCollector& groups, size_t hit_count, bool has_added_points) {
+    is_cut_short_ = false;
     if (groups.is_complete()) return false;
     // With fewer hits than a prefetch may return, a higher prefetch limit would find no more.
-    const bool needs_candidates = has_default_prefetch_limits_ && hit_count >= prefetch_limit_ &&
-                                  prefetch_limit_ < kRoundHitsMax &&
-                                  prefetch_growths_ < kPrefetchGrowthsMax;
-    if (needs_candidates) {
+    const bool needs_candidates = has_default_prefetch_limits_ && hit_count >= prefetch_limit_;
+    is_cut_short_ = needs_candidates || hit_count >= round_limit_;
+    if (needs_candidates && prefetch_limit_ < kRoundHitsMax &&
+        prefetch_growths_ < kPrefetchGrowthsMax) {
       if (groups.has_enough_groups()) ++prefetch_growths_;
       prefetch_limit_ = SaturatingProduct(prefetch_limit_, kPrefetchGrowthFactor, kRoundHitsMax);
       return true;
@@ -121,12 +122,16 @@ class RoundPlanner {
     return true;
   }
 
+  // Whether the rounds have ended at one of the limits above, although more hits may exist.
+  bool is_cut_short() const { return is_cut_short_; }
+
  private:
   const GroupQuery& query_;
   const bool has_fixed_candidates_;
   uint32_t round_limit_;     // The number of hits to request in the next round.
   uint32_t prefetch_limit_;  // For the prefetches that have no limit of their own.
   bool has_default_prefetch_limits_ = false;
+  bool is_cut_short_ = false;
   int prefetch_growths_ = 0;
   int empty_rounds_ = 0;
 };
@@ -165,6 +170,8 @@ Task<GroupsResult> CollectGroups(DataGateway* gateway, Limits limits, std::strin
                                found->explanations.end());
     if (!rounds.Advance(*groups, hits.size(), groups->point_count() != grouped_count)) break;
   }
+  if (groups->has_ungrouped_values()) AddWarning(options, kUngroupedValues);
+  if (rounds.is_cut_short()) AddWarning(options, kGroupsIncomplete);
   VECTRON_CO_ASSIGN_OR_RETURN(result.groups,
                               groups->Take(select.payload, limits.response_bytes_max));
   co_return std::move(result);

@@ -18,9 +18,10 @@ bool GroupCollector::AddToGroup(PayloadValue value) {
     const auto uuid = options_.merges_uuids ? CanonicalPayloadUuid(text) : std::nullopt;
     key = uuid.value_or(std::string(text));
   } else if (const std::optional<ExactNumber> integer = IntegerOf(value)) {
-    key = *integer > INT64_MAX ? AggregationValue(static_cast<uint64_t>(*integer))
-                               : AggregationValue(static_cast<int64_t>(*integer));
+    key = *integer > INT64_MAX ? FilterValue(static_cast<uint64_t>(*integer))
+                               : FilterValue(static_cast<int64_t>(*integer));
   } else {
+    has_ungrouped_values_ |= !value.is_null();
     return false;
   }
   const auto [it, is_new] = group_positions_.try_emplace(std::move(key), groups_.size());

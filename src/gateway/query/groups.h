@@ -42,6 +42,8 @@ class GroupCollector {
   bool has_enough_groups() const { return groups_.size() >= options_.group_count; }
   // Whether there are enough groups and the best `group_count` of them are full.
   bool is_complete() const;
+  // Whether a hit had a value of a type that cannot be grouped, such as 1.5 or true.
+  bool has_ungrouped_values() const { return has_ungrouped_values_; }
   // The number of points that are in a group.
   size_t point_count() const { return hits_.size(); }
   // Returns the filter for the next round. It excludes points that were already seen and points of
@@ -67,8 +69,9 @@ class GroupCollector {
   const Options options_;
   std::vector<ScoredRecord> hits_;  // Each point once, even if it is in several groups.
   std::vector<Group> groups_;       // In the order in which their first hits were added.
-  std::map<AggregationValue, size_t> group_positions_;
+  std::map<FilterValue, size_t> group_positions_;
   std::set<PointId> seen_;
+  bool has_ungrouped_values_ = false;
   PayloadParser parser_;
   MemoryCharge memory_{options_.budget};
 };

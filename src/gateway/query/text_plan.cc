@@ -19,8 +19,7 @@ namespace {
 
 constexpr size_t kQueryTextBytesMax = 64 << 10;
 constexpr size_t kQueryWordsMax = 4'096;
-// A prefix or a misspelled word stands for at most this many terms, the most frequent ones.
-constexpr size_t kPrefixTermsMax = 256;
+// A misspelled word stands for this many terms: the closest ones, and of those the most frequent.
 constexpr size_t kCorrectionsMax = 16;
 // The weight of a prefix's completions, relative to the word itself.
 constexpr double kCompletionWeight = 0.5;
@@ -95,7 +94,7 @@ StatusOr<TextPlan> TextPlan::Make(const TextQuery& query, const std::string& def
     }
     VECTRON_ASSIGN_OR_RETURN(IndexedText index, RequireTextIndex(schema, name));
     plan.fields_.push_back({std::move(index.path), TextAnalyzer::For(index.analysis), weight});
-    VECTRON_RETURN_IF_ERROR(AnalyzeWords(query, &plan.fields_.back()));
+    VECTRON_RETURN_IF_ERROR(plan.AnalyzeWords(query, &plan.fields_.back()));
   }
   if (query.has_syntax) VECTRON_RETURN_IF_ERROR(plan.RequirePhrases(query.text));
   return plan;
@@ -134,6 +133,8 @@ Status TextPlan::AnalyzeWords(const TextQuery& query, Field* field) {
   };
   std::stable_sort(words.begin(), words.end(),
                    [&](const Word& a, const Word& b) { return priority(a) > priority(b); });
+  if (words.size() > kTermPatternsMax && words[kTermPatternsMax].pattern.has_value())
+    warnings_.push_back(kTyposNotCorrected);
   for (size_t i = kTermPatternsMax; i < words.size(); ++i) words[i].pattern.reset();
   return OkStatus();
 }
@@ -204,7 +205,7 @@ void TextPlan::Expand(const AggregationResult& result, const TextAnalyzer& analy
     const std::optional<uint32_t> edits = MatchTerm(*word->pattern, *term);
     if (!edits.has_value()) continue;
     // Each shard has reported its own first matches. Later ones may lack the counts of some shards.
-    if (++match_count > kPatternMatchesMax) break;
+    if (++match_count > kPatternTermsMax) return warnings_.push_back(kTooManyCompletions);
     // The index has each word both as it is spelled and stemmed, and only one of them must count.
     std::string stem = *term;
     if (analyzer.analysis().tokenizer == Tokenizer::kAuto) {
@@ -249,7 +250,7 @@ std::vector<std::pair<std::string, double>> TextPlan::WeighExpansions(const Fiel
     return std::tie(a.edits, b.count, a.term) < std::tie(b.edits, a.count, b.term);
   });
   const bool is_prefix = word.pattern->edits_max == 0;
-  best.resize(std::min(best.size(), is_prefix ? kPrefixTermsMax : kCorrectionsMax));
+  if (!is_prefix) best.resize(std::min(best.size(), kCorrectionsMax));
   const std::optional<double> exact = LeastExactWeight(word);
   const bool occurs = exact.has_value();
   const uint64_t top_count = std::max(best.front().count, field.CountOf(word.term));

@@ -11,6 +11,7 @@
 #include "base/error.h"
 #include "base/string_map.h"
 #include "gateway/query/query_tree.h"
+#include "gateway/warning.h"
 #include "model/data_ops.h"
 #include "model/text/text_analyzer.h"
 
@@ -36,6 +37,8 @@ class TextPlan {
   // Requires the quoted phrases.
   const FilterRef& filter() const { return filter_; }
   TextScoring Scoring() const;
+  // The limits that the query has met.
+  const std::vector<Warning>& warnings() const { return warnings_; }
 
  private:
   struct Word {
@@ -60,8 +63,8 @@ class TextPlan {
     double Idf(uint64_t count) const;
   };
 
-  static Status AnalyzeWords(const TextQuery& query, Field* field);
-  static void Expand(const AggregationResult& result, const TextAnalyzer& analyzer, Word* word);
+  Status AnalyzeWords(const TextQuery& query, Field* field);
+  void Expand(const AggregationResult& result, const TextAnalyzer& analyzer, Word* word);
   Status RequirePhrases(std::string_view text);
   // The least weight of the word among the fields that have it as it was typed, if any does.
   std::optional<double> LeastExactWeight(const Word& word) const;
@@ -70,6 +73,7 @@ class TextPlan {
 
   std::vector<Field> fields_;
   FilterRef filter_;
+  std::vector<Warning> warnings_;
   float k_ = 0;
   float b_ = 0;
 };

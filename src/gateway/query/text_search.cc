@@ -96,6 +96,7 @@ Task<> PlanTextSearch(DataGateway* gateway, std::string collection, const Payloa
       return OkStatus();
     }));
   }
+  for (const Warning& warning : plan->warnings()) AddWarning(options, warning);
   SearchQuery& search = node->search.emplace();
   search.text = plan->Scoring();
   search.filter = plan->filter();

@@ -78,14 +78,14 @@ std::pair<size_t, size_t> PassageAround(std::string_view text, std::span<const O
 StatusOr<std::vector<Highlight>> FindHighlights(std::string_view text, const TextAnalyzer& analyzer,
                                                 const StringMap<float>& weights,
                                                 const HighlightOptions& options) {
-  constexpr size_t kOccurrencesMax = 10'000;  // Later ones are ignored.
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord + text.size() * work::kTokenizedByte));
   std::vector<Occurrence> left;
   analyzer.ForEachTerm(text, TextAnalyzer::Role::kDocument, [&](const TextAnalyzer::Term& term) {
     const auto found = weights.find(term.text);
-    if (found == weights.end() || left.size() == kOccurrencesMax) return;
-    left.push_back({term.begin, term.end, &found->second});
+    if (found != weights.end()) left.push_back({term.begin, term.end, &found->second});
   });
+  MemoryCharge memory;
+  VECTRON_RETURN_IF_ERROR(memory.Add(left.size() * sizeof(Occurrence)));
   std::sort(left.begin(), left.end(), [](const Occurrence& a, const Occurrence& b) {
     return std::pair(a.begin, a.end) < std::pair(b.begin, b.end);
   });

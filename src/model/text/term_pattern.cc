@@ -86,7 +86,7 @@ std::vector<std::string> FindTerms(const TermPattern& pattern, SeekTerm seek) {
   EditMatcher matcher(pattern);
   const bool is_prefix = pattern.edits_max == 0;
   std::string from = is_prefix ? pattern.text : "";
-  for (size_t i = 0; i < kPatternSeeksMax && matches.size() < kPatternMatchesMax; ++i) {
+  while (matches.size() < kPatternMatchesMax) {
     const std::optional<std::string_view> term = seek(from);
     if (!term.has_value() || !ChargeWork(work::kRecord)) break;
     if (is_prefix && !term->starts_with(pattern.text)) break;

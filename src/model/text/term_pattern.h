@@ -22,9 +22,10 @@ struct TermPattern {
 // Returns the number of edits, which is 0 for a prefix, or nullopt if `term` does not match.
 std::optional<uint32_t> MatchTerm(const TermPattern& pattern, std::string_view term);
 
-// Bounds on the work for one pattern.
-inline constexpr size_t kPatternMatchesMax = 1'024;
-inline constexpr size_t kPatternSeeksMax = 50'000;
+// The number of terms that a pattern may stand for.
+inline constexpr size_t kPatternTermsMax = 1'024;
+// FindTerms returns one more, which shows that there are too many.
+inline constexpr size_t kPatternMatchesMax = kPatternTermsMax + 1;
 
 // Returns the first term of a dictionary that is not less than `from` in byte order, if any. The
 // result must stay valid until the next call, whose `from` is greater.

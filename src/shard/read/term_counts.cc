@@ -34,7 +34,6 @@ StatusOr<std::vector<std::string>> FindTokens(const index::Postings& postings,
   };
   // The words of deleted points must not use up the matches of a prefix.
   const std::string prefix = scope + pattern.text;
-  size_t skipped_count = 0;
   const auto skips = [&](std::string_view term) {
     if (pattern.edits_max > 0 || !term.starts_with(prefix) || term == end) return false;
     for (size_t i = 0; i < cursors.size(); ++i) {
@@ -42,7 +41,7 @@ StatusOr<std::vector<std::string>> FindTokens(const index::Postings& postings,
       const index::SegmentList list{postings.segments()[i].get(), nullptr, cursors[i].list()};
       if (counter.Count({&list, 1}) > 0) return false;
     }
-    return ++skipped_count < kPatternSeeksMax && ChargeWork(work::kRecord);
+    return ChargeWork(work::kRecord);
   };
   std::vector<std::string> tokens =
       FindTerms(pattern, [&](std::string_view from) -> std::optional<std::string_view> {
