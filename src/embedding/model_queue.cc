@@ -40,13 +40,26 @@ struct ModelQueue::Job {
   Deadline pause_deadline;  // Leaves a quarter of the request's time for the work after a pause.
 
   // Guarded by the queue's mutex from when the job is first queued until it is retired.
-  std::deque<std::vector<size_t>> batches;  // The job is in the queue unless this is empty.
-  size_t running_count = 0;  // Batches in flight. They read `request.cancelled`, so `done` waits.
+  std::deque<Batch> batches;  // The job is in the queue unless this is empty. Their `job` is null.
+  size_t running_count = 0;   // Batches in flight. They read `request.cancelled`, so `done` waits.
   TimePoint paused_until;
   std::optional<TimePoint> limited_since;  // The first rate limit since a batch last succeeded.
   gateway::Embeddings vectors;             // Empty for the texts that are not finished.
   Status status;
+  // For a reranker.
+  size_t text_bytes_max = SIZE_MAX;         // Longer texts are cut to this length.
+  size_t accepted_bytes = kShortTextBytes;  // A text of this length is known not to be too long.
+  bool is_trial_running = false;
 };
+
+std::string_view ModelQueue::Batch::Text(size_t index) const {
+  return TruncateUtf8(job->request.texts[index]->text, text_bytes_max);
+}
+
+size_t ModelQueue::Batch::LongestText() const {
+  return *std::max_element(texts.begin(), texts.end(),
+                           [this](size_t a, size_t b) { return Text(a).size() < Text(b).size(); });
+}
 
 ModelQueue::ModelQueue(const ModelConfig& config, Runtime* runtime, MetricsRegistry* metrics)
     : batch_size_(config.batch_size),
@@ -134,12 +147,12 @@ void ModelQueue::PlanBatches(Job* job) const {
     if (!job->vectors[i].empty()) continue;
     const size_t text_bytes = job->request.texts[i]->text.size();
     bytes += text_bytes;
-    if (job->batches.empty() || job->batches.back().size() == batch_size_ ||
+    if (job->batches.empty() || job->batches.back().texts.size() == batch_size_ ||
         bytes > kBatchBytesMax) {
       job->batches.emplace_back();
       bytes = text_bytes;
     }
-    job->batches.back().push_back(i);
+    job->batches.back().texts.push_back(i);
   }
 }
 
@@ -149,10 +162,12 @@ void ModelQueue::RunBatches() {
     const auto check = [&] { return CheckJob(job); };
     std::vector<std::string_view> texts;
     texts.reserve(batch->texts.size());
-    for (const size_t i : batch->texts) texts.emplace_back(job.request.texts[i]->text);
+    for (const size_t i : batch->texts) texts.push_back(batch->Text(i));
     const Status status = check();
+    const bool expects_rejection = batch->is_trial && batch->text_bytes_max != SIZE_MAX;
     ProviderClient::Result result =
-        status.ok() ? client_.Embed(job.request, texts, check) : ProviderClient::Result{status};
+        status.ok() ? client_.Embed(job.request, texts, check, expects_rejection)
+                    : ProviderClient::Result{status};
     FinishBatch(*std::move(batch), std::move(result));
   }
 }
@@ -161,7 +176,7 @@ std::deque<ModelQueue::JobPtr>::iterator ModelQueue::FindNextJob() {
   auto first = queue_.end();
   const TimePoint now = runtime_.Now();
   for (auto job = queue_.begin(); job != queue_.end(); ++job) {
-    if ((*job)->paused_until > now && !is_stopping_) continue;
+    if (((*job)->paused_until > now || (*job)->is_trial_running) && !is_stopping_) continue;
     const gateway::EmbeddingRequest& request = (*job)->request;
     const auto is_same = [&](const std::string& model) {
       return IsSameModel(model, request.model);
@@ -184,8 +199,11 @@ std::optional<ModelQueue::Batch> ModelQueue::TakeBatch() {
   const JobPtr job = std::move(*next);
   queue_.erase(next);
   last_client_ = job->request.client;
-  Batch batch{job, std::move(job->batches.front())};
+  Batch batch = std::move(job->batches.front());
   job->batches.pop_front();
+  batch.job = job;
+  batch.text_bytes_max = job->text_bytes_max;
+  job->is_trial_running |= batch.is_trial;
   ++job->running_count;
   running_models_.push_back(job->request.model);
   if (!job->batches.empty()) queue_.push_back(job);
@@ -199,7 +217,9 @@ void ModelQueue::FinishBatch(Batch batch, ProviderClient::Result result) {
     --job->running_count;
     running_models_.erase(
         std::find(running_models_.begin(), running_models_.end(), job->request.model));
+    if (batch.is_trial) job->is_trial_running = false;
     if (result.vectors.ok()) {
+      job->accepted_bytes = std::max(job->accepted_bytes, batch.Text(batch.LongestText()).size());
       for (size_t i = 0; i < batch.texts.size(); ++i) {
         job->vectors[batch.texts[i]] = std::move((*result.vectors)[i]);
       }
@@ -217,30 +237,48 @@ void ModelQueue::RetryOrFail(Batch batch, const ProviderClient::Result& result) 
   Job& job = *batch.job;
   const Status& error = result.vectors.status();
   const bool is_queued = !job.batches.empty();
-  if (result.is_input_rejected && batch.texts.size() > 1) {
-    const size_t half = batch.texts.size() / 2;
-    job.batches.emplace_front(batch.texts.begin() + static_cast<ptrdiff_t>(half),
-                              batch.texts.end());
-    batch.texts.resize(half);
-  } else if (TextInputPtr& input = job.request.texts[batch.texts.front()];
-             result.is_input_rejected && !job.request.rerank_query.empty() &&
-             input->text.size() > kShortTextBytes) {
-    // No other batch has this text.
-    const std::string_view half = TruncateUtf8(input->text, input->text.size() / 2);
-    input = std::make_shared<TextInput>(TextInput{.text = std::string(half)});
-  } else if (result.is_input_rejected) {
+  if (!result.is_input_rejected) {
+    if (ReasonOf(error) != Reason::kRateLimited || !TryPause(&job, result.retry_after))
+      return FailJob(batch.job, error);
+  } else if (!TryReduce(&batch)) {
     const size_t index = batch.texts.front();
-    return FailJob(batch.job,
-                   InvalidArgument(fmt::format(
-                       "{} (text {} of {}, with {} bytes)", std::string(error.message()), index + 1,
-                       job.request.texts.size(), job.request.texts[index]->text.size())));
-  } else if (ReasonOf(error) != Reason::kRateLimited || !TryPause(&job, result.retry_after)) {
-    return FailJob(batch.job, error);
+    const size_t query_bytes = job.request.rerank_query.size();
+    return FailJob(
+        batch.job,
+        InvalidArgument(fmt::format(
+            "{} (text {} of {}, with {} bytes{})", std::string(error.message()), index + 1,
+            job.request.texts.size(), batch.Text(index).size(),
+            query_bytes == 0 ? "" : fmt::format(", and a question of {} bytes", query_bytes))));
   }
   client_.RecordRetry();
-  job.batches.push_front(std::move(batch.texts));
+  job.batches.push_front({.texts = std::move(batch.texts), .is_trial = batch.is_trial});
   if (!is_queued) queue_.push_back(batch.job);
   ScheduleSweep();
+}
+
+bool ModelQueue::TryReduce(Batch* batch) {
+  Job& job = *batch->job;
+  std::vector<size_t>& texts = batch->texts;
+  const size_t longest = batch->LongestText();
+  const size_t bytes = batch->Text(longest).size();
+  // Another batch has lowered the limit since this one was sent.
+  if (bytes > job.text_bytes_max) return true;
+  const bool can_shorten = !job.request.rerank_query.empty() && bytes > kShortTextBytes;
+  if (texts.size() == 1) {
+    if (!can_shorten) return false;
+    job.text_bytes_max = bytes / 2;
+    job.accepted_bytes = std::min(job.accepted_bytes, job.text_bytes_max);
+    batch->is_trial = true;
+  } else if (can_shorten && bytes > job.accepted_bytes) {
+    std::erase(texts, longest);
+    job.batches.push_front({.texts = std::exchange(texts, {longest})});
+    batch->is_trial = true;
+  } else {
+    const auto middle = texts.begin() + std::ssize(texts) / 2;
+    job.batches.push_front({.texts = {middle, texts.end()}});
+    texts.erase(middle, texts.end());
+  }
+  return true;
 }
 
 bool ModelQueue::TryPause(Job* job, Duration retry_after) {
@@ -309,8 +347,13 @@ bool ModelQueue::TryRetire(const Job& job) {
 }
 
 void ModelQueue::Respond(Job* job) {
-  if (job->status.ok()) return job->done(std::move(job->vectors));
-  KeepForRetry(job->request, std::move(job->vectors));
+  const bool is_shortened = job->text_bytes_max != SIZE_MAX;
+  if (job->status.ok()) {
+    if (is_shortened && job->request.on_shortened) job->request.on_shortened();
+    return job->done(std::move(job->vectors));
+  }
+  // A retry would take the score of a text's beginning for that of the whole text.
+  if (!is_shortened) KeepForRetry(job->request, std::move(job->vectors));
   job->done(job->status);
 }
 

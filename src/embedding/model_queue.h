@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/fair_share.h"
@@ -23,11 +24,12 @@ namespace vectron::embedding {
 // Requests take turns, one batch at a time, so a query does not wait for a whole bulk write. No
 // client gets two turns in a row while another waits.
 //
-// A batch whose input the provider rejects is split in halves, until a single text is rejected. A
-// reranker then gets ever shorter beginnings of that text, because one long stored text must not
-// fail every query that finds it. A batch that meets a rate limit pauses its request, which holds
-// no thread meanwhile. Any other error fails the request once its calls in flight have ended, and
-// the RetryCache keeps what was computed.
+// A batch whose input the provider rejects is split in halves, until a single text is rejected. But
+// one long stored text must not fail every query that finds it. So a reranker first gets the
+// longest text alone, in ever shorter beginnings, and the length that it accepts then applies to
+// all texts of the request. A batch that meets a rate limit pauses its request, which holds no
+// thread meanwhile. Any other error fails the request once its calls in flight have ended, and the
+// RetryCache keeps what was computed.
 //
 // The queue of kAnyModel serves many models. It has spare threads, which give a model one call even
 // if others use all of `concurrency`. Thread-safe.
@@ -49,8 +51,13 @@ class ModelQueue {
   struct Job;
   using JobPtr = std::shared_ptr<Job>;
   struct Batch {
-    JobPtr job;
+    JobPtr job = nullptr;
     std::vector<size_t> texts;  // Indexes into the texts of the job's request. Not empty.
+    bool is_trial = false;  // Finds out how long a text may be, while the job's other batches wait.
+    size_t text_bytes_max = SIZE_MAX;  // The job's limit when the batch was sent.
+
+    std::string_view Text(size_t index) const;
+    size_t LongestText() const;  // Returns an element of `texts`.
   };
 
   Status Admit(Job* job);
@@ -65,6 +72,9 @@ class ModelQueue {
   // Queues a failed batch again if that may help, and otherwise fails its job.
   void RetryOrFail(Batch batch, const ProviderClient::Result& result)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Changes a rejected batch so that it may succeed, and queues the texts that it removes. Returns
+  // false if nothing can help.
+  static bool TryReduce(Batch* batch);
   // Pauses `job` after a rate limit. Returns false if it cannot wait for so long.
   bool TryPause(Job* job, Duration retry_after) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Returns an error if `job` should be abandoned.

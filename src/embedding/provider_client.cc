@@ -102,10 +102,11 @@ ProviderClient::ProviderClient(ModelConfig config, Runtime* runtime, MetricsRegi
 
 ProviderClient::Result ProviderClient::Embed(const gateway::EmbeddingRequest& request,
                                              std::span<const std::string_view> texts,
-                                             const AbortCheck& check) {
+                                             const AbortCheck& check, bool expects_rejection) {
   const TimePoint start = runtime_.Now();
+  const Deadline deadline = std::min(request.deadline, start + config_.timeout);
   Result result =
-      Exchange({request, check, std::min(request.deadline, start + config_.timeout)}, texts);
+      Exchange({request, check, deadline, request.rerank_query, expects_rejection}, texts);
   batch_seconds_.Observe(std::chrono::duration<double>(runtime_.Now() - start).count());
   RecordOutcome(result.vectors.status());
   if (!result.vectors.ok()) return result;
@@ -117,28 +118,33 @@ ProviderClient::Result ProviderClient::Embed(const gateway::EmbeddingRequest& re
 }
 
 // llama.cpp and Ollama respond to a text that is too long with HTTP 500, as they do to their own
-// faults. The text is to blame if the provider then embeds its beginning, or another short text.
+// faults. The text is to blame if the provider then embeds its beginning, or another short text. A
+// reranker's question is a part of its input, and is shortened too.
 ProviderClient::Result ProviderClient::Exchange(const Call& call,
                                                 std::span<const std::string_view> texts) {
   const std::string_view longest = *std::max_element(
       texts.begin(), texts.end(), [](auto a, auto b) { return a.size() < b.size(); });
   const std::string_view beginning =
       longest.size() > kShortTextBytes ? TruncateUtf8(longest, kShortTextBytes) : "a";
+  Call probe_call = call;
+  probe_call.rerank_query = TruncateUtf8(call.rerank_query, kShortTextBytes);
+  const bool is_shortest = beginning == longest && probe_call.rerank_query == call.rerank_query;
   for (int failure_count = 1;; ++failure_count) {
     const StatusOr<Response> response = Send(call, texts);
     if (!response.ok()) return {response.status()};
     const auto decode = config_.is_reranker() ? DecodeRerankResponse : DecodeResponse;
     if (response->status == 200) return {decode(response->body, texts.size())};
     Result error = ErrorOf(*response);
-    if (response->status != 500 || beginning == longest) return error;
-    const StatusOr<Response> probe = Send(call, std::span(&beginning, 1));
+    if (response->status != 500 || is_shortest) return error;
+    Result rejection{.vectors = InvalidArgument(std::string(error.vectors.status().message())),
+                     .is_input_rejected = true};
+    // The rejection of a short text fails the request, so that must be checked in any case.
+    if (call.expects_rejection && longest.size() > kShortTextBytes) return rejection;
+    const StatusOr<Response> probe = Send(probe_call, std::span(&beginning, 1));
     if (!probe.ok()) return {probe.status()};
     if (probe->status != 200) return ErrorOf(*probe);
     // The caller only splits a batch, but it rejects a single text, so that must be certain.
-    if (texts.size() > 1 || failure_count == kOverlongFailureCount) {
-      return {.vectors = InvalidArgument(std::string(error.vectors.status().message())),
-              .is_input_rejected = true};
-    }
+    if (texts.size() > 1 || failure_count == kOverlongFailureCount) return rejection;
     retries_.Increment();
   }
 }
@@ -148,8 +154,7 @@ StatusOr<ProviderClient::Response> ProviderClient::Send(const Call& call,
   // Providers compare names exactly, so use the operator's spelling if there is one.
   const std::string& model = config_.name == kAnyModel ? call.request.model : config_.name;
   if (config_.is_reranker()) {
-    return SendWithRetries(call,
-                           EncodeRerankRequest(config_, model, call.request.rerank_query, texts));
+    return SendWithRetries(call, EncodeRerankRequest(config_, model, call.rerank_query, texts));
   }
   const auto send = [&](FloatFormat format) {
     return SendWithRetries(call, EncodeRequest(config_, model, call.request.role, texts, format));

@@ -35,9 +35,10 @@ class ProviderClient {
 
   // Embeds `texts`, which are some of those of `request`. Retries failures that are likely to be
   // brief, but leaves it to the caller to wait for a rate limit. Calls `check` at least once per
-  // second, and returns its error.
+  // second, and returns its error. If `expects_rejection`, the provider has rejected longer forms
+  // of the texts, so an ambiguous error is attributed to them without further calls.
   Result Embed(const gateway::EmbeddingRequest& request, std::span<const std::string_view> texts,
-               const AbortCheck& check);
+               const AbortCheck& check, bool expects_rejection);
   // Counts a batch that the caller will send again.
   void RecordRetry() { retries_.Increment(); }
 
@@ -48,6 +49,8 @@ class ProviderClient {
     const gateway::EmbeddingRequest& request;
     const AbortCheck& check;
     Deadline deadline;
+    std::string_view rerank_query;
+    bool expects_rejection = false;
   };
 
   Result Exchange(const Call& call, std::span<const std::string_view> texts);

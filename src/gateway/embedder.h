@@ -2,6 +2,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -22,6 +23,9 @@ struct EmbeddingRequest {
   ClientId client = {};
   // Set only for a reranking model, whose "vector" for a text is its score for this query.
   std::string rerank_query = {};
+  // May be null. Called before the result is delivered, if the reranking model has scored only the
+  // beginning of a text.
+  std::function<void()> on_shortened = nullptr;
 };
 
 // One vector per text, in the same order. All components are finite.

@@ -282,7 +282,8 @@ void ScoreTexts(Core* core, const std::string& collection, const RerankQuery& qu
                    .deadline = options.deadline,
                    .cancelled = options.cancelled,
                    .client = options.client,
-                   .rerank_query = query.text},
+                   .rerank_query = query.text,
+                   .on_shortened = [options] { AddWarning(options, kRerankTextsShortened); }},
                   std::move(finish));
 }
 

@@ -137,6 +137,42 @@ def test_a_text_that_is_too_long_is_scored_by_its_beginning(admin, provider):
     assert status == 400 and "never" in error
 
 
+def refuse_above(length, status):
+    """Returns a rule for a provider that reads only `length` characters of question and text."""
+    return lambda call: (
+        len(call["query"]) + max(map(len, call["documents"])) > length and (status, b"")
+    )
+
+
+@pytest.mark.parametrize("status", [400, 500])
+def test_long_texts_are_shortened_together_and_a_long_question_is_rejected(admin, provider, status):
+    name = f"long_{status}"
+    create(admin, name, {i: {"text": "sea " * (2500 + i)} for i in range(70)} | {70: {}})
+    provider.refuse = refuse_above(2000, status)
+    path, body = f"/collections/{name}/points/query", rerank(nearest(71), model="plain")
+    code, response = admin.send("POST", path, body | {"limit": 99})
+    assert code == 200 and len(response["result"]["points"]) == 70 and len(provider.calls) <= 30
+    assert [each["code"] for each in response["warnings"]] == [
+        "RERANK_HITS_WITHOUT_TEXT",
+        "RERANK_TEXTS_SHORTENED",
+    ]
+    for collection in name, "c":
+        code, error = send(admin, rerank(text="why " * 750), collection)
+        assert code == 400 and "a question of 3000 bytes" in error
+
+
+def test_a_batch_with_too_many_texts_is_split_but_not_shortened(admin, provider):
+    create(admin, "batches", {i: {"text": "sea " * (100 + i)} for i in range(8)})
+    provider.refuse = lambda call: len(call["documents"]) > 2 and (413, b"")
+    _, hits = send(admin, rerank(nearest(8), model="plain"), "batches")
+    assert hits == [(i, 100 + i) for i in reversed(range(8))]
+
+
+def test_an_outage_is_not_blamed_on_a_long_question(admin, provider):
+    provider.refuse = lambda call: (500, b"")
+    assert send(admin, rerank(text="why " * 750))[0] == 503
+
+
 def test_scores_of_a_failed_query_are_reused_only_for_the_same_question(admin, provider):
     provider.refuse = lambda call: "sea" in call["documents"] and (429, b"", ("Retry-After", "40"))
     body = rerank(nearest(), text="tide sun")

@@ -271,6 +271,7 @@ Status QueryExecutor::FuseOrRescore(QueryNode* node) {
 
 Status QueryExecutor::AddRerank(QueryNode* node) {
   VECTRON_ASSIGN_OR_RETURN(RerankCandidates candidates, TakeRerankCandidates(node, &stage_memory_));
+  if (candidates.has_omissions) AddWarning(options_, kRerankHitsWithoutText);
   reranked_count_ += candidates.texts.size();
   if (reranked_count_ > kRerankTextsMax) {
     return MakeError(Reason::kLimitExceeded,

@@ -63,6 +63,7 @@ StatusOr<RerankCandidates> TakeRerankCandidates(QueryNode* node, MemoryCharge* m
       VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(hit.record.payload));
       std::string text = JoinStrings(payload, query.fields);
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord + text.size()));
+      candidates.has_omissions |= text.empty();
       if (text.empty()) continue;
       VECTRON_RETURN_IF_ERROR(memory->Add(sizeof(ScoredRecord) + sizeof(TextInput) + text.size()));
       candidates.texts.push_back(std::make_shared<TextInput>(TextInput{.text = std::move(text)}));

@@ -17,6 +17,7 @@ inline constexpr size_t kRerankTextsMax = 10'000;
 struct RerankCandidates {
   std::vector<ScoredRecord> hits;
   std::vector<TextInputPtr> texts;  // One for each hit. None is empty.
+  bool has_omissions = false;       // Whether a hit without text was left out.
 };
 
 // `tree` must hold a RerankQuery. Errors: INVALID_ARGUMENT, LIMIT_EXCEEDED.
