@@ -30,6 +30,7 @@ vectron_library(vectron_gateway
     query/query_executor.cc
     query/query_plan.cc
     query/rerank.cc
+    query/similarity_join.cc
     query/text_plan.cc
     query/text_search.cc
     query/vector_lookup.cc
@@ -47,7 +48,7 @@ vectron_library(vectron_gateway
     write_request.cc
     write_sessions.cc
   DEPS vectron_model vectron_proto_v1
-  PRIVATE_DEPS vectron_coroutines)
+  PRIVATE_DEPS vectron_coroutines vectron_index)
 
 if(VECTRON_BUILD_TESTS)
   vectron_library(vectron_gateway_testing
@@ -65,6 +66,7 @@ vectron_test(gateway_test
     helpers_test.cc
     query/merge_hits_test.cc
     query/query_dispatch_test.cc
+    query/similarity_join_test.cc
     replica_selector_test.cc
     routing_test.cc
     strict_mode_test.cc

@@ -251,7 +251,12 @@ class GatewayImpl final : public Gateway {
         collection, std::move(query), std::move(options),
         std::mem_fn(&StrictModeChecker::CheckMatrix),
         [this, collection](const MatrixQuery& matrix, const RequestOptions& stage, auto finish) {
-          ComputeDistanceMatrix(this, core_.limits(), collection, matrix, stage, std::move(finish));
+          auto reschedule = [this, key = SchedulingKeyOfRequest(collection, stage),
+                             budget = stage.budget](FairExecutor::Task task) {
+            core_.RunOnComputePool(key, budget, std::move(task));
+          };
+          ComputeDistanceMatrix(this, core_.limits(), std::move(reschedule), collection, matrix,
+                                stage, std::move(finish));
         },
         std::move(done));
   }

@@ -170,8 +170,6 @@ def test_large_limits_are_accepted_within_the_budgets(make_server):
     assert query({"query": mmr, "limit": 2}) == [0, ids[-1]]
     assert query(exact | {"query": {"recommend": {"positive": [0] * 2_000}}, "limit": 1}) == [1]
 
-    # The distance matrix needs one query for each of its 20 rows. That exceeds
-    # --batch-queries-max, so the server runs the queries in several batches.
     matrix = {"sample": 10**9, "limit": 10**9, "filter": {"must": [{"has_id": ids[:20]}]}}
     pairs = call("/search/matrix/pairs", matrix)["pairs"]
     assert sorted((pair["a"], pair["b"], round(pair["score"])) for pair in pairs) == [

@@ -251,6 +251,35 @@ def test_distance_matrix_is_the_same_for_any_shard_count(rest):
     assert pairs(1) == pairs(4) == pairs(16)
 
 
+def test_distance_matrix_has_the_neighbors_that_exact_searches_find(make_server):
+    # Sparse vectors need one search per row, which this limit splits into several batches.
+    server = make_server("--batch-queries-max", "8").start()
+    metrics, count, rng = ("Cosine", "Dot", "Euclid", "Manhattan"), 90, random.Random(1)
+    dense = {metric: {"size": 5, "distance": metric} for metric in metrics}
+    server.call("PUT", "/collections/c", {"vectors": dense, "sparse_vectors": {"sparse": {}}})
+    rows = [[rng.gauss(0, 1) for _ in range(5)] for _ in range(count - 6)]
+    rows += [rows[0]] * 6  # Ties.
+    vectors = [
+        dict.fromkeys(metrics, row) | {"sparse": {"indices": [i % 9], "values": row[:1]}}
+        for i, row in enumerate(rows)
+    ]
+    path = "/collections/c/points"
+    server.call("PUT", path, {"points": [{"id": i, "vector": v} for i, v in enumerate(vectors)]})
+    for name in vectors[0]:
+        expected = [
+            {"a": i, "b": hit["id"], "score": pytest.approx(hit["score"], abs=1e-5)}
+            for i in range(count)
+            for hit in server.call(
+                "POST",
+                path + "/query",
+                {"query": i, "using": name, "limit": 3, "params": {"exact": True}},
+            )["points"]
+        ]
+        for sample in count, count + 1:
+            body = {"using": name, "sample": sample, "limit": 3}
+            assert server.call("POST", path + "/search/matrix/pairs", body)["pairs"] == expected
+
+
 def test_write_batch_over_grpc_runs_in_order_and_stops_at_the_first_error(db, v1):
     point = {"number": 1000}
     store = {"store": {"points": [{"id": point}]}}

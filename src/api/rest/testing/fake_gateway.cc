@@ -459,8 +459,9 @@ void FakeGateway::QueryGroups(std::string collection, gateway::GroupQuery query,
 void FakeGateway::QueryMatrix(std::string collection, gateway::MatrixQuery query,
                               gateway::RequestOptions options,
                               Callback<gateway::DistanceMatrixResult> done) {
-  gateway::ComputeDistanceMatrix(this, Limits{}, collection, query, std::move(options),
-                                 std::move(done));
+  gateway::ComputeDistanceMatrix(
+      this, Limits{}, [](auto task) { task(); }, collection, query, std::move(options),
+      std::move(done));
 }
 
 void FakeGateway::ClusterStatus(Deadline, Callback<cluster::ClusterStatus> done) {
