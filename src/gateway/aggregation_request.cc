@@ -29,6 +29,28 @@ std::vector<TenantUsage> MergeTenants(const std::vector<Part<AggregationOperatio
   return merged;
 }
 
+Status MergeStatistics(const std::vector<Part<AggregationOperation>*>& parts, size_t bytes_max,
+                       AggregationResult* merged) {
+  std::map<AggregationValue, StatisticsGroup> groups;
+  size_t bytes = 0;
+  for (const Part<AggregationOperation>* part : parts) {
+    const AggregationResult& result = part->outcome->aggregation;
+    merged->point_count += result.point_count;
+    VECTRON_RETURN_IF_ERROR(merged->statistics.Merge(result.statistics));
+    for (const StatisticsGroup& group : result.groups) {
+      const auto [entry, is_new] = groups.try_emplace(group.value, StatisticsGroup{group.value});
+      StatisticsGroup& sum = entry->second;
+      bytes -= is_new ? 0 : sum.MemoryBytes();
+      sum.point_count += group.point_count;
+      VECTRON_RETURN_IF_ERROR(sum.statistics.Merge(group.statistics));
+      bytes += sum.MemoryBytes();
+      if (bytes > bytes_max) return TooManyGroupsError(bytes_max);
+    }
+  }
+  for (auto& [value, group] : groups) merged->groups.push_back(std::move(group));
+  return OkStatus();
+}
+
 }  // namespace
 
 AggregationOperation::AggregationOperation(std::string collection, AggregationQuery query,
@@ -48,6 +70,8 @@ Status AggregationOperation::Validate(const cluster::CollectionInfo& info, const
 }
 
 Status AggregationOperation::RequireFeatures(ClusterVersion version) const {
+  if (std::holds_alternative<StatisticsAggregation>(query_.spec))
+    return RequireFeature(kStatistics, version);
   const bool counts_terms = std::holds_alternative<TermAggregation>(query_.spec);
   return counts_terms ? RequireFeature(kTextSearch, version) : OkStatus();
 }
@@ -80,7 +104,7 @@ void AggregationOperation::Send(cluster::WorkerApi& worker, const Part<Aggregati
       std::move(done));
 }
 
-void AggregationOperation::Finish(Core&, const std::vector<Part<AggregationOperation>*>& all) {
+void AggregationOperation::Finish(Core& core, const std::vector<Part<AggregationOperation>*>& all) {
   std::vector<Part<AggregationOperation>*> parts = all;
   if (options.allow_partial) {
     // `allow_partial` is set when this aggregation is one step of a search that allows partial
@@ -100,6 +124,10 @@ void AggregationOperation::Finish(Core&, const std::vector<Part<AggregationOpera
   if (const auto* spec = std::get_if<TenantAggregation>(&query_.spec)) {
     result.aggregation.tenants = MergeTenants(parts, spec->limit);
     return reply_(std::move(result));
+  }
+  if (std::holds_alternative<StatisticsAggregation>(query_.spec)) {
+    Status merged = MergeStatistics(parts, core.limits().response_bytes_max, &result.aggregation);
+    return merged.ok() ? reply_(std::move(result)) : reply_(std::move(merged));
   }
   std::map<AggregationValue, uint64_t> counts;
   std::optional<AggregationValue>& next = result.aggregation.next;

@@ -44,7 +44,8 @@ inline size_t MemoryBytes(const Select& select) {
 }
 
 inline size_t MemoryBytes(const AggregationResult& aggregation) {
-  size_t bytes = 0;
+  size_t bytes = aggregation.statistics.MemoryBytes();
+  for (const StatisticsGroup& group : aggregation.groups) bytes += group.MemoryBytes();
   for (const auto& count : aggregation.counts) {
     const auto* const text = std::get_if<std::string>(&count.first);
     bytes += sizeof(count) + (text == nullptr ? 0 : text->size());

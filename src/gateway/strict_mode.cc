@@ -207,6 +207,11 @@ Status StrictModeChecker::CheckScroll(const ScrollQuery& query) const {
 }
 
 Status StrictModeChecker::CheckAggregation(const AggregationQuery& query) const {
+  if (const auto* spec = std::get_if<StatisticsAggregation>(&query.spec)) {
+    VECTRON_RETURN_IF_ERROR(CheckFieldIsIndexed(spec->path, " in the aggregation"));
+    if (spec->group_by.has_value())
+      VECTRON_RETURN_IF_ERROR(CheckFieldIsIndexed(*spec->group_by, " in the aggregation"));
+  }
   const auto* facet = std::get_if<FieldAggregation>(&query.spec);
   if (facet == nullptr) return CheckFilter(query.filter, FilterUse::kRead);
   VECTRON_RETURN_IF_ERROR(CheckRead(facet->limit, query.filter));

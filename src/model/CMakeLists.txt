@@ -19,6 +19,7 @@ vectron_library(vectron_model
     settings.cc
     settings_reflection.cc
     shard_file.cc
+    statistics.cc
     tenant.cc
     text/analysis_json.cc
     text/bm25.cc

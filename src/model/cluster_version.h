@@ -36,6 +36,7 @@ inline constexpr Feature kPinnedViews{2, "pinned read views"};
 inline constexpr Feature kStoredShardKeys{2, "stored shard keys"};
 inline constexpr Feature kNodeCompaction{2, "compaction of former replicas"};
 inline constexpr Feature kTextSearch{2, "full-text search"};
+inline constexpr Feature kStatistics{3, "aggregations of numbers and datetimes"};
 inline constexpr Feature kPagedFacets{3, "facets in pages"};
 inline constexpr Feature kSymbolTerms{3, "words with symbols in the default analyzer"};
 inline constexpr Feature kCodeTokenizer{3, "the tokenizer 'code'"};

@@ -11,6 +11,7 @@
 #include "model/payload/index.h"
 #include "model/payload/path.h"
 #include "model/point.h"
+#include "model/statistics.h"
 #include "model/text/term_pattern.h"
 #include "vectron/model/search.pb.h"
 
@@ -343,9 +344,6 @@ struct ScrollPage {
   std::optional<SearchExplanation> explanation = {};
 };
 
-// uint64_t is used only for integers above INT64_MAX, and double only for numbers that are neither.
-using AggregationValue = std::variant<std::string, int64_t, bool, uint64_t, double>;
-
 // Counts the points that have each value of a payload field (a facet).
 struct FieldAggregation {
   PayloadPath path;     // A field of strings, numbers or booleans.
@@ -379,8 +377,8 @@ struct TenantAggregation {
   uint32_t limit = 100;
 };
 struct AggregationQuery {
-  std::variant<FieldAggregation, SparseIndexAggregation, TermAggregation, IdSetAggregation,
-               TenantAggregation>
+  std::variant<FieldAggregation, StatisticsAggregation, SparseIndexAggregation, TermAggregation,
+               IdSetAggregation, TenantAggregation>
       spec;
   FilterRef filter = {};  // Must be empty for the last two.
 };
@@ -396,6 +394,10 @@ struct AggregationResult {
   std::vector<TenantUsage> tenants = {};  // For a TenantAggregation.
   uint64_t length_sum = 0;                // For a TermAggregation, the total length of the texts.
   std::optional<AggregationValue> next = {};  // The start of a FieldAggregation's next page.
+  // For a StatisticsAggregation: the summary of all points, and that of each group, sorted by
+  // value.
+  Statistics statistics = {};
+  std::vector<StatisticsGroup> groups = {};
 };
 
 enum class Consistency {

@@ -506,6 +506,12 @@ Status ValidateAggregation(const CollectionConfig& config, const AggregationQuer
     if (terms->patterns.size() > kTermPatternsMax) return InvalidArgument("too many term patterns");
     return ValidateIndexedText(terms->index);
   }
+  if (const auto* statistics = std::get_if<StatisticsAggregation>(&query.spec)) {
+    if (statistics->is_datetime && statistics->interval != 0)
+      return InvalidArgument("the interval of datetimes must be a period, such as \"day\"");
+    if (!statistics->is_datetime && statistics->unit != CalendarUnit::kNone)
+      return InvalidArgument("a period is an interval only for the type \"datetime\"");
+  }
   const auto* spec = std::get_if<SparseIndexAggregation>(&query.spec);
   if (spec == nullptr) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const VectorConfig* vector, FindVectorConfig(config, spec->vector_name));

@@ -22,6 +22,7 @@ vectron_library(vectron_shard
     read/point_order.cc
     read/read_context.cc
     read/shard_reader.cc
+    read/statistics_collector.cc
     read/term_counts.cc
     read/value_lookup.cc
     read/vector_search.cc

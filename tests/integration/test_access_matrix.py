@@ -119,6 +119,7 @@ REST_RULES = {
     "POST ~/points/scroll": READ,
     "POST ~/points/count": READ,
     "POST ~/facet": READ,
+    "POST ~/aggregate": READ,
     "POST ~/analyze": READ,
     "POST ~/points/query": READ,
     "POST ~/points/query/batch": READ,

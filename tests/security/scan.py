@@ -16,7 +16,7 @@ SCHEMATHESIS_CONFIG = """
 parameters = { "body.shard_number" = 3 }
 
 [[operations]]
-include-path-regex = "/(points|facet|id-sets)"
+include-path-regex = "/(points|facet|aggregate|id-sets)"
 parameters = { collection_name = "load" }
 """
 

@@ -37,6 +37,7 @@ vectron_library(vectron_api_rest
     qdrant_json/query_kinds.cc
     qdrant_json/query_vector.cc
     qdrant_json/settings_json.cc
+    qdrant_json/statistics_json.cc
     qdrant_json/status_json.cc
     qdrant_json/tenant_json.cc
     qdrant_json/text_json.cc

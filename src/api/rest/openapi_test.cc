@@ -13,6 +13,7 @@
 #include "api/rest/qdrant_json/points_json.h"
 #include "api/rest/qdrant_json/query_json.h"
 #include "api/rest/qdrant_json/settings_json.h"
+#include "api/rest/qdrant_json/statistics_json.h"
 #include "api/rest/qdrant_json/write_json.h"
 #include "api/rest/rest_api.h"
 #include "api/rest/testing/fake_gateway.h"
@@ -86,6 +87,7 @@ TEST_F(OpenApiTest, ParsersAcceptAllDocumentedFields) {
     Tenants tenants;
     if (schema == "CountRequest") return text(ParseCount(body, &tenants));
     if (schema == "FacetRequest") return text(ParseFacet(body, &tenants));
+    if (schema == "AggregateRequest") return text(ParseStatistics(body, &tenants));
     if (schema == "OrderBy") return text(ParseScroll(R"({"order_by":)" + body + "}"));
     if (schema == "QueryRequest") return text(ParseQuery(body));
     if (schema == "SearchRequest") return text(ParseSearch(body));
@@ -135,6 +137,7 @@ TEST_F(OpenApiTest, ParsersAcceptAllDocumentedFields) {
                              "CountRequest",
                              "OrderBy",
                              "FacetRequest",
+                             "AggregateRequest",
                              "QueryRequest",
                              "SearchRequest",
                              "SearchParams",

@@ -7,6 +7,7 @@
 #include "api/rest/call_options.h"
 #include "api/rest/qdrant_json/fields.h"
 #include "api/rest/qdrant_json/points_json.h"
+#include "api/rest/qdrant_json/statistics_json.h"
 #include "api/rest/rest_api.h"
 #include "api/rest/scroll_stream.h"
 #include "api/rest/write_result.h"
@@ -154,6 +155,21 @@ void Facet(const RestContext& context, const CallPtr& call) {
           }));
 }
 
+void AggregateField(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
+                         ParseCallOptions(*call, kReadParams, context.default_timeout));
+  VECTRON_ASSIGN_OR_SEND(call, AggregationQuery query,
+                         ParseStatistics(call->request().body, &options.tenants));
+  const auto respond = [call, spec = std::get<StatisticsAggregation>(query.spec)](
+                           const gateway::MergedAggregationResult& result) {
+    VECTRON_ASSIGN_OR_SEND(call, std::string json, StatisticsToJson(spec, result.aggregation));
+    AddSessionHeader(call, result.token);
+    call->SendOk(std::move(json));
+  };
+  call->session()->Aggregate(call->param(0), std::move(query), std::move(options),
+                             OnSuccess<gateway::MergedAggregationResult>(call, respond));
+}
+
 }  // namespace
 
 void AddPointReadRoutes(const RestContext& context, Router* router) {
@@ -163,6 +179,7 @@ void AddPointReadRoutes(const RestContext& context, Router* router) {
   add("POST", "/collections/{collection_name}/points/scroll", RouteBody::kJson, Scroll);
   add("POST", "/collections/{collection_name}/points/count", RouteBody::kJson, Count);
   add("POST", "/collections/{collection_name}/facet", RouteBody::kJson, Facet);
+  add("POST", "/collections/{collection_name}/aggregate", RouteBody::kJson, AggregateField);
 }
 
 }  // namespace vectron::api::rest

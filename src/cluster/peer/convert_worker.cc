@@ -442,6 +442,28 @@ StatusOr<AggregationValue> UnpackValue(const peer::ValueCount& message) {
   return InvalidArgument("unknown type of aggregated value");
 }
 
+void PackStatistics(const Statistics& value, peer::Statistics* out) {
+  out->set_count(value.count);
+  PackValue(value.min, out->mutable_min());
+  PackValue(value.max, out->mutable_max());
+  out->mutable_sum_parts()->Add(value.sum_parts.begin(), value.sum_parts.end());
+  for (const auto& [key, count] : value.buckets) {
+    peer::Statistics::Bucket* const bucket = out->add_buckets();
+    bucket->set_key(key);
+    bucket->set_count(count);
+  }
+}
+
+Status UnpackStatistics(const peer::Statistics& message, Statistics* out) {
+  out->count = message.count();
+  VECTRON_ASSIGN_OR_RETURN(out->min, UnpackValue(message.min()));
+  VECTRON_ASSIGN_OR_RETURN(out->max, UnpackValue(message.max()));
+  out->sum_parts.assign(message.sum_parts().begin(), message.sum_parts().end());
+  for (const auto& bucket : message.buckets())
+    out->buckets.emplace_back(bucket.key(), bucket.count());
+  return OkStatus();
+}
+
 }  // namespace
 
 void ToProto(const WriteRequest& value, peer::WriteRequest* out) {
@@ -661,6 +683,13 @@ void ToProto(const AggregationRequest& value, peer::AggregationRequest* out) {
     out->mutable_field()->set_counts_fractions(field->counts_fractions);
     out->mutable_field()->set_page_bytes_max(field->page_bytes_max);
     if (field->from.has_value()) PackValue(*field->from, out->mutable_field()->mutable_from());
+  } else if (const auto* statistics = std::get_if<StatisticsAggregation>(&value.query.spec)) {
+    peer::StatisticsAggregation* const spec = out->mutable_statistics();
+    Pack(statistics->path, spec->mutable_path());
+    spec->set_is_datetime(statistics->is_datetime);
+    spec->set_interval(statistics->interval);
+    spec->set_unit(static_cast<uint32_t>(statistics->unit));
+    if (statistics->group_by.has_value()) Pack(*statistics->group_by, spec->mutable_group_by());
   } else if (const auto* sparse = std::get_if<SparseIndexAggregation>(&value.query.spec)) {
     peer::AggregationRequest::SparseIndex* spec = out->mutable_sparse_index();
     spec->set_vector_name(sparse->vector_name);
@@ -696,6 +725,17 @@ Status FromProto(const peer::AggregationRequest& message, AggregationRequest* ou
         VECTRON_ASSIGN_OR_RETURN(field.from, UnpackValue(message.field().from()));
       }
       return Unpack(message.field().path(), &field.path);
+    }
+    case peer::AggregationRequest::kStatistics: {
+      const peer::StatisticsAggregation& packed = message.statistics();
+      if (packed.unit() > static_cast<uint32_t>(CalendarUnit::kYear)) break;
+      auto& spec = out->query.spec.emplace<StatisticsAggregation>();
+      spec.is_datetime = packed.is_datetime();
+      spec.interval = packed.interval();
+      spec.unit = static_cast<CalendarUnit>(packed.unit());
+      if (!packed.group_by().empty())
+        VECTRON_RETURN_IF_ERROR(Unpack(packed.group_by(), &spec.group_by.emplace()));
+      return Unpack(packed.path(), &spec.path);
     }
     case peer::AggregationRequest::kSparseIndex: {
       const peer::AggregationRequest::SparseIndex& spec = message.sparse_index();
@@ -734,6 +774,13 @@ void ToProto(const AggregationResponse& value, peer::AggregationResponse* out) {
     PackValue(key, entry);
   }
   if (value.aggregation.next.has_value()) PackValue(*value.aggregation.next, out->mutable_next());
+  PackStatistics(value.aggregation.statistics, out->mutable_statistics());
+  for (const StatisticsGroup& group : value.aggregation.groups) {
+    peer::StatisticsGroup* const entry = out->add_groups();
+    PackValue(group.value, entry->mutable_value());
+    entry->mutable_value()->set_count(group.point_count);
+    PackStatistics(group.statistics, entry->mutable_statistics());
+  }
 }
 
 Status FromProto(const peer::AggregationResponse& message, AggregationResponse* out) {
@@ -750,7 +797,14 @@ Status FromProto(const peer::AggregationResponse& message, AggregationResponse* 
   if (message.has_next()) {
     VECTRON_ASSIGN_OR_RETURN(out->aggregation.next, UnpackValue(message.next()));
   }
-  return OkStatus();
+  for (const peer::StatisticsGroup& entry : message.groups()) {
+    StatisticsGroup& group = out->aggregation.groups.emplace_back();
+    VECTRON_ASSIGN_OR_RETURN(group.value, UnpackValue(entry.value()));
+    group.point_count = entry.value().count();
+    VECTRON_RETURN_IF_ERROR(UnpackStatistics(entry.statistics(), &group.statistics));
+  }
+  if (!message.has_statistics()) return OkStatus();  // Release 2.0 sends none.
+  return UnpackStatistics(message.statistics(), &out->aggregation.statistics);
 }
 
 void ToProto(const AppendMarkerRequest& value, peer::AppendMarkerRequest* out) {

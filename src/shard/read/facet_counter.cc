@@ -11,40 +11,39 @@
 namespace vectron::shard {
 namespace {
 
-using index::SegmentList;
-using index::TermRange;
+using index::FromOrdinal;
+using index::LastOrdinalOf;
+using index::OrdinalOf;
 using index::ValueTag;
-
-// Indexed like the alternatives of AggregationValue, and so in the order of the values.
-constexpr ValueTag kFacetTags[] = {ValueTag::kString, ValueTag::kInteger, ValueTag::kBoolean,
-                                   ValueTag::kLargeInteger, ValueTag::kDouble};
-static_assert(std::size(kFacetTags) == std::variant_size_v<AggregationValue>);
-
-// `bytes` is the part of a term that follows its tag.
-AggregationValue FacetValueOf(ValueTag tag, std::string_view bytes) {
-  if (tag == ValueTag::kString) return std::string(bytes);
-  const uint64_t ordinal = index::LastOrdinalOf(bytes);
-  if (tag == ValueTag::kInteger) return index::FromOrdinal<int64_t>(ordinal);
-  if (tag == ValueTag::kDouble) return index::FromOrdinal<double>(ordinal);
-  return tag == ValueTag::kBoolean ? AggregationValue(ordinal != 0) : AggregationValue(ordinal);
-}
+using index::ValueTerm;
 
 std::string FacetTermOf(const AggregationValue& value) {
   const ValueTag tag = kFacetTags[value.index()];
   return std::visit(
       [tag]<typename T>(const T& each) {
         if constexpr (std::is_same_v<T, std::string>) {
-          return index::ValueTerm(tag, each);
+          return ValueTerm(tag, each);
         } else if constexpr (std::is_same_v<T, bool>) {
-          return index::ValueTerm(tag, uint64_t{each});
+          return ValueTerm(tag, uint64_t{each});
         } else {
-          return index::ValueTerm(tag, index::OrdinalOf(each));
+          return ValueTerm(tag, OrdinalOf(each));
         }
       },
       value);
 }
 
 }  // namespace
+
+using index::SegmentList;
+using index::TermRange;
+
+AggregationValue ValueOfTerm(ValueTag tag, std::string_view bytes) {
+  if (tag == ValueTag::kString) return std::string(bytes);
+  const uint64_t ordinal = LastOrdinalOf(bytes);
+  if (tag == ValueTag::kInteger || tag == ValueTag::kTime) return FromOrdinal<int64_t>(ordinal);
+  if (tag == ValueTag::kDouble) return FromOrdinal<double>(ordinal);
+  return tag == ValueTag::kBoolean ? AggregationValue(ordinal != 0) : AggregationValue(ordinal);
+}
 
 bool FacetCounter::IsMoreFrequent(const ValueCount& a, const ValueCount& b) {
   return a.second != b.second ? a.second > b.second : a.first < b.first;
@@ -80,18 +79,17 @@ Status FacetCounter::CountUuids(const std::string& scope) {
   const auto count_uuid = [&](std::string_view term, std::span<const SegmentList>) -> Status {
     const std::string& uuid = *merged_uuids_.emplace(term.substr(scope.size() + 1)).first;
     VECTRON_RETURN_IF_ERROR(uuids_memory_.Add(3 * uuid.size()));
-    const std::string terms[] = {std::string(term),
-                                 scope + index::ValueTerm(ValueTag::kString, uuid)};
+    const std::string terms[] = {std::string(term), scope + ValueTerm(ValueTag::kString, uuid)};
     index::NumberSet numbers;
     VECTRON_RETURN_IF_ERROR(postings_.CollectTerms(terms, &numbers));
     return Add(uuid, (numbers & selected_).size());
   };
-  return postings_.ForEachTerm(
-      TermRange::WithPrefix(scope + index::ValueTerm(ValueTag::kUuidVariant)), count_uuid);
+  return postings_.ForEachTerm(TermRange::WithPrefix(scope + ValueTerm(ValueTag::kUuidVariant)),
+                               count_uuid);
 }
 
 Status FacetCounter::CountValues(const std::string& scope, ValueTag tag) {
-  TermRange range = TermRange::WithPrefix(scope + index::ValueTerm(tag));
+  TermRange range = TermRange::WithPrefix(scope + ValueTerm(tag));
   if (spec_.from.has_value()) {
     const auto* const from_tag = kFacetTags + spec_.from->index();
     if (std::find(kFacetTags, from_tag, tag) != from_tag) return OkStatus();
@@ -99,7 +97,7 @@ Status FacetCounter::CountValues(const std::string& scope, ValueTag tag) {
   }
   bool is_page_full = false;
   const auto count = [&](std::string_view term, std::span<const SegmentList> lists) -> Status {
-    AggregationValue value = FacetValueOf(tag, term.substr(scope.size() + 1));
+    AggregationValue value = ValueOfTerm(tag, term.substr(scope.size() + 1));
     is_page_full = IsAfterPage(value);
     if (is_page_full) return absl::CancelledError();  // Only an error ends ForEachTerm.
     // A number such as 2.0 is counted as an integer.

@@ -2,10 +2,12 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <iterator>
 #include <map>
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -16,6 +18,15 @@
 #include "model/data_ops.h"
 
 namespace vectron::shard {
+
+// Indexed like the alternatives of AggregationValue, and so in the order of the values.
+inline constexpr index::ValueTag kFacetTags[] = {
+    index::ValueTag::kString, index::ValueTag::kInteger, index::ValueTag::kBoolean,
+    index::ValueTag::kLargeInteger, index::ValueTag::kDouble};
+static_assert(std::size(kFacetTags) == std::variant_size_v<AggregationValue>);
+
+// `tag` is one of kFacetTags or kTime, and `bytes` is the part of a term that follows it.
+AggregationValue ValueOfTerm(index::ValueTag tag, std::string_view bytes);
 
 // Computes the facet counts of one payload field: for each string, number or boolean, the number of
 // points that have it. Keeps either the most frequent values, or one page of consecutive values.

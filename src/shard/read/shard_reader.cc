@@ -12,6 +12,7 @@
 #include "shard/read/facet_counter.h"
 #include "shard/read/filter_evaluator.h"
 #include "shard/read/read_limiter.h"
+#include "shard/read/statistics_collector.h"
 #include "shard/read/term_counts.h"
 #include "shard/read/vector_search.h"
 #include "shard/store/id_set_store.h"
@@ -178,19 +179,23 @@ StatusOr<std::vector<OrderedPoint>> ShardReader::FirstSelected(const ScrollQuery
   return points;
 }
 
-Status ShardReader::WithValues(
-    const PayloadPath& path, std::string_view tenant, const NumberSet& selected,
-    absl::FunctionRef<Status(const index::Postings&, const std::vector<std::string>&)> use) {
+StatusOr<const index::Postings*> ShardReader::FindValues(const PayloadPath& path,
+                                                         std::string_view tenant, uint64_t count) {
   // Reading one payload takes about as long as passing this many postings.
   constexpr uint64_t kPostingsPerPayload = 64;
   VECTRON_ASSIGN_OR_RETURN(const uint64_t point_count, context_.CountAll(tenant));
-  if (selected.size() * kPostingsPerPayload >= point_count) {
-    VECTRON_ASSIGN_OR_RETURN(const index::Postings* const postings,
-                             context_.FindOrRequest(ValuesIndex(path), tenant, selected.size()));
-    if (postings != nullptr) {
-      VECTRON_ASSIGN_OR_RETURN(const auto scopes, index::ScopesOf(*postings, tenant));
-      return use(*postings, scopes);
-    }
+  if (count * kPostingsPerPayload < point_count) return nullptr;
+  return context_.FindOrRequest(ValuesIndex(path), tenant, count);
+}
+
+Status ShardReader::WithValues(
+    const PayloadPath& path, std::string_view tenant, const NumberSet& selected,
+    absl::FunctionRef<Status(const index::Postings&, const std::vector<std::string>&)> use) {
+  VECTRON_ASSIGN_OR_RETURN(const index::Postings* const postings,
+                           FindValues(path, tenant, selected.size()));
+  if (postings != nullptr) {
+    VECTRON_ASSIGN_OR_RETURN(const auto scopes, index::ScopesOf(*postings, tenant));
+    return use(*postings, scopes);
   }
   index::SegmentBuilder builder(index::PostingValues::kNone);
   PayloadParser parser;
@@ -247,6 +252,41 @@ StatusOr<AggregationResult> ShardReader::AggregateBy(const FieldAggregation& spe
     return FacetCounter(&spec, limits.bytes_max, &values, &selected).Count(scopes, &result);
   };
   VECTRON_RETURN_IF_ERROR(WithValues(spec.path, limits.tenant, selected, count));
+  return result;
+}
+
+StatusOr<AggregationResult> ShardReader::AggregateBy(const StatisticsAggregation& spec,
+                                                     const FilterRef& filter,
+                                                     const ReadLimits& limits) {
+  VECTRON_ASSIGN_OR_RETURN(NumberSet unread,
+                           FilterEvaluator(&context_, limits.tenant).Select(filter));
+  AggregationResult result{.point_count = unread.size()};
+  StatisticsCollector collector(&spec, limits.bytes_max);
+  if (spec.group_by.has_value()) {
+    const auto assign = [&](const auto& values, const auto& scopes) {
+      return collector.AssignGroups(values, scopes, unread);
+    };
+    VECTRON_RETURN_IF_ERROR(WithValues(*spec.group_by, limits.tenant, unread, assign));
+  }
+  // For a path such as `items[].price`, an index does not say which points have several values.
+  const auto is_wildcard = [](const PayloadPath::Step& step) {
+    return step.kind == PayloadPath::Step::Kind::kEveryElement;
+  };
+  if (std::none_of(spec.path.steps.begin(), spec.path.steps.end(), is_wildcard)) {
+    VECTRON_ASSIGN_OR_RETURN(const index::Postings* const postings,
+                             FindValues(spec.path, limits.tenant, unread.size()));
+    if (postings != nullptr) {
+      VECTRON_ASSIGN_OR_RETURN(const auto scopes, index::ScopesOf(*postings, limits.tenant));
+      VECTRON_RETURN_IF_ERROR(collector.AddIndexed(*postings, scopes, &unread));
+    }
+  }
+  PayloadParser parser;
+  const auto add = [&](Number number, const PointId&, const RecordView& record) -> Status {
+    VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(record.payload));
+    return collector.AddPayload(number, payload);
+  };
+  VECTRON_RETURN_IF_ERROR(context_.ForEachRecord(unread, add));
+  collector.Finish(&result);
   return result;
 }
 

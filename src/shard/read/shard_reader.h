@@ -55,6 +55,9 @@ class ShardReader {
                                                     const NumberSet& selected, size_t count_max);
   StatusOr<ScrollPage> ScrollIdSet(const ScrollQuery& query, const ReadLimits& limits) const;
 
+  // Returns the VALUES index of a field, or null if reading `count` payloads is the better way.
+  StatusOr<const index::Postings*> FindValues(const PayloadPath& path, std::string_view tenant,
+                                              uint64_t count);
   // Calls `use` with a VALUES index that has the `selected` points, and with their scopes in it.
   // That is the shard's index, or one that is made from their payloads if they are few.
   Status WithValues(
@@ -63,6 +66,8 @@ class ShardReader {
 
   StatusOr<AggregationResult> AggregateBy(const FieldAggregation& spec, const FilterRef& filter,
                                           const ReadLimits& limits);
+  StatusOr<AggregationResult> AggregateBy(const StatisticsAggregation& spec,
+                                          const FilterRef& filter, const ReadLimits& limits);
   StatusOr<AggregationResult> AggregateBy(const SparseIndexAggregation& spec,
                                           const FilterRef& filter, const ReadLimits& limits);
   StatusOr<AggregationResult> AggregateBy(const TermAggregation& spec, const FilterRef& filter,

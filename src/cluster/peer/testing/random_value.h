@@ -49,6 +49,7 @@ class RandomFiller {
   }
   void Fill(Metric* value) { *value = kMetrics[random_.Below(std::size(kMetrics))]; }
   void Fill(Quantization* value) { FillEnum(value, 1, 5); }
+  void Fill(CalendarUnit* value) { FillEnum(value, 0, 6); }
   void Fill(Consistency* value) { FillEnum(value, 0, 2); }
   void Fill(ViewLease* value) { FillEnum(value, 0, 2); }
   void Fill(cluster::ReplicaState* value) { FillEnum(value, 1, 3); }
