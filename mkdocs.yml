@@ -66,6 +66,7 @@ nav:
       - guides/import-export.md
       - guides/embedding.md
       - guides/filtering.md
+      - guides/analysis.md
       - guides/full-text-search.md
       - guides/hybrid-search.md
       - guides/tuning-search.md
