@@ -193,6 +193,22 @@ BUGS = {
             if (BUG && has_run && !read_index.ok()) return call->responder(std::move(response));""",
         ),
     ],
+    "stay_full_forever": [
+        Edit(
+            "base/memory_governor.cc",
+            "was_full_ = used_bytes",
+            "was_full_ = (BUG && was_full_) || used_bytes",
+        ),
+    ],
+    "never_return_to_graph": [
+        Edit("base/memory_governor.cc", ".spare_bytes = ", "OLD BUG ? 0 : "),
+    ],
+    "trust_outdated_summary": [
+        Edit("shard/shard_loader.cc", "saved->is_current) {", "(BUG || saved->is_current)) {"),
+    ],
+    "reload_without_skipped_entries": [
+        unless_bug("shard/shard_loader.cc", "summary.state.applied() != summary.durable"),
+    ],
     "fetch_hits_after_batch": [
         Edit("gateway/query/query_executor.h", "options_.views == nullptr", "!BUG && OLD"),
         Edit("gateway/gateway.cc", "!IsEnabled(kPinnedViews,", "BUG || OLD"),
