@@ -168,8 +168,12 @@ def test_a_text_query_warns_when_it_leaves_out_terms(shared_server):
 
 
 def test_a_grouped_query_warns_when_it_leaves_out_points(shared_server):
-    _, path = create(shared_server, [{"g": i + 0.5, "k": i % 2} for i in range(5000)])
+    name, path = create(shared_server, [{"g": i + 0.5, "k": i % 2} for i in range(5000)])
     route, body = path + "/points/query/groups", {"limit": 1, "group_size": 1}
     assert warnings_of(shared_server, route, body | {"group_by": "k"}) == []
     expected = ["UNGROUPED_VALUES", "GROUPS_INCOMPLETE"]
     assert warnings_of(shared_server, route, body | {"group_by": "g"}) == expected
+    with grpc.insecure_channel(shared_server.grpc_address) as channel:
+        request = qdrant_grpc.QueryPointGroups(collection_name=name, group_by="g", **body)
+        _, call = qdrant_grpc.PointsStub(channel).QueryGroups.with_call(request)
+    assert dict(call.trailing_metadata())["vectron-warnings"] == ",".join(expected)

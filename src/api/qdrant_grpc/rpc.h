@@ -74,7 +74,10 @@ class Rpc {
       const std::chrono::duration<double> elapsed = context_->grpc.runtime->Now() - started_at_;
       if (session()->may_see_timings()) response()->set_time(elapsed.count());
     }
-    call_->Finish(net::ToGrpcStatus(status));
+    net::GrpcStatus trailers = net::ToGrpcStatus(status);
+    for (const gateway::Warning& warning : session()->trace().warnings())
+      trailers.warnings.append(trailers.warnings.empty() ? "" : ",").append(warning.code);
+    call_->Finish(std::move(trailers));
   }
 
   // Returns a callback that finishes the call. If the callback receives an error, it sends that

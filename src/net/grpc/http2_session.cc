@@ -383,11 +383,12 @@ void Http2Session::Write(Http2Stream* stream, std::string message) {
   SubmitResponse(stream, std::move(message));
 }
 
-void Http2Session::WriteAndFinish(Http2Stream* stream, std::string message) {
+void Http2Session::WriteAndFinish(Http2Stream* stream, std::string message, std::string warnings) {
   if (stream->input_error_.has_value()) return Finish(stream, GrpcStatus::Ok());
   if (!stream->is_open_) return;
   StopInput(stream);
   stream->is_finishing_ = true;
+  stream->status_.warnings = std::move(warnings);
   SubmitResponse(stream, std::move(message));
 }
 
@@ -427,7 +428,7 @@ void Http2Session::SubmitStatus(int32_t id, const GrpcStatus& status, bool is_tr
   if (status.details.size() <= kStatusDetailsBytesMax) {
     details = EncodeBinaryHeader(status.details);
   }
-  absl::InlinedVector<nghttp2_nv, 7> headers;
+  absl::InlinedVector<nghttp2_nv, 8> headers;
   if (!is_trailer) {
     headers.push_back(Header(":status", "200"));
     headers.push_back(Header("content-type", "application/grpc"));
@@ -439,6 +440,7 @@ void Http2Session::SubmitStatus(int32_t id, const GrpcStatus& status, bool is_tr
   headers.push_back(Header("grpc-status", code));
   if (!message.empty()) headers.push_back(Header("grpc-message", message));
   if (!details.empty()) headers.push_back(Header("grpc-status-details-bin", details));
+  if (!status.warnings.empty()) headers.push_back(Header("vectron-warnings", status.warnings));
   // Unique ids would fill the HPACK dynamic table, and each would be compared with all of them.
   if (const Http2Stream* stream = Find(id); stream != nullptr && !stream->request_id_.empty())
     headers.push_back(Header(kRequestIdHeader, stream->request_id_, NGHTTP2_NV_FLAG_NO_INDEX));

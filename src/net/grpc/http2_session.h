@@ -164,7 +164,7 @@ class Http2Session {
   void Read(Http2Stream* stream, std::string* message);
   void Write(Http2Stream* stream, std::string message);
   void Finish(Http2Stream* stream, GrpcStatus status);
-  void WriteAndFinish(Http2Stream* stream, std::string message);
+  void WriteAndFinish(Http2Stream* stream, std::string message, std::string warnings = {});
   // Discards the rest of the request. `input_error` overrides the status that the handler returns.
   void Fail(Http2Stream* stream, const Status& input_error);
 

@@ -116,7 +116,7 @@ void ServerCall::Finish(const GrpcStatus& status) {
   });
 }
 
-void ServerCall::WriteAndFinish(std::string message) {
+void ServerCall::WriteAndFinish(std::string message, std::string warnings) {
   // A small response may report a write, which must not fail with OVERLOADED once it is applied.
   // DeliverRead bounds small responses instead.
   if (message.size() > SharedState::kSmallMessageBytes && !unread_.TryResize(message.size())) {
@@ -125,11 +125,13 @@ void ServerCall::WriteAndFinish(std::string message) {
   // The handler keeps the request until the call ends.
   unread_.Resize(message.size() + request_bytes_);
   VECTRON_CHECK(!finished_.exchange(true));
-  connection_->loop().Dispatch([this, message = std::move(message)]() mutable {
-    connection_->WithSession(
-        [&](Http2Session& session) { session.WriteAndFinish(&stream_, std::move(message)); });
-    Unref();
-  });
+  connection_->loop().Dispatch(
+      [this, message = std::move(message), warnings = std::move(warnings)]() mutable {
+        connection_->WithSession([&](Http2Session& session) {
+          session.WriteAndFinish(&stream_, std::move(message), std::move(warnings));
+        });
+        Unref();
+      });
 }
 
 void ServerCall::FailRead(Status error) {

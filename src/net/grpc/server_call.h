@@ -125,7 +125,7 @@ class ServerCall {
   void Finish(const GrpcStatus& status);
   // Sends `message` and finishes the call with OK. If the message is large and the client has
   // left too much unread, finishes the call with OVERLOADED instead.
-  void WriteAndFinish(std::string message);
+  void WriteAndFinish(std::string message, std::string warnings = {});  // See GrpcStatus.
 
   // Used by CallDispatcher -------------------------------------------------
 

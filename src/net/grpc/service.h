@@ -92,7 +92,8 @@ class UnaryCall final : public CallHandler {
     std::string bytes;
     const GrpcStatus outcome = status.ok() ? Encode(*response(), &bytes) : status;
     if (finish_observer_) finish_observer_(outcome);
-    outcome.ok() ? call_->WriteAndFinish(std::move(bytes)) : call_->Finish(outcome);
+    outcome.ok() ? call_->WriteAndFinish(std::move(bytes), status.warnings)
+                 : call_->Finish(outcome);
   }
 
   void OnStart(ServerCall* call) override {

@@ -14,7 +14,8 @@ namespace vectron::net {
 struct GrpcStatus {
   absl::StatusCode code = absl::StatusCode::kOk;
   std::string message;
-  std::string details;  // A serialized google.rpc.Status, or empty.
+  std::string details;        // A serialized google.rpc.Status, or empty.
+  std::string warnings = {};  // For the trailer vectron-warnings. Printable ASCII, or empty.
 
   static GrpcStatus Ok() { return {}; }
   bool ok() const { return code == absl::StatusCode::kOk; }
