@@ -58,8 +58,12 @@ void ContinueBatch(const std::shared_ptr<Batch>& batch) {
           if (returned_or_completed->exchange(true)) ContinueBatch(batch);
         };
     if (batch->wrap_callback) on_written = batch->wrap_callback(std::move(on_written));
-    RunWrite(batch->gateway, batch->collection,
-             std::move(batch->request.writes[result.done.size()]), batch->options,
+    WriteRequest& write = batch->request.writes[result.done.size()];
+    RequestOptions options = batch->options;
+    DetachFromClient(&options);
+    // A write by filter must know when the client has left.
+    if (!write.filter.empty()) options.cancelled = batch->options.cancelled;
+    RunWrite(batch->gateway, batch->collection, std::move(write), std::move(options),
              std::move(on_written));
     if (!returned_or_completed->exchange(true)) return;
   }
@@ -74,10 +78,8 @@ void StartBatch(const std::shared_ptr<Batch>& batch) {
                            request.aborts_on_failed_condition};
   Callback<MergedWriteResult> on_written = [batch](StatusOr<MergedWriteResult> written) {
     const Status& status = written.ok() ? written->status : written.status();
-    if (ReasonOf(status) == Reason::kNotAtomic && !batch->request.must_be_atomic) {
-      DetachFromClient(&batch->options);
+    if (ReasonOf(status) == Reason::kNotAtomic && !batch->request.must_be_atomic)
       return ContinueBatch(batch);
-    }
     BatchResult result{.status = status, .is_atomic = true};
     if (status.ok()) {
       result.token = written->token;

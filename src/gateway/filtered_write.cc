@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <atomic>
 #include <map>
 #include <memory>
 #include <set>
@@ -34,9 +35,12 @@ class FilteredWrite {
                 RequestOptions options)
       : gateway_(*gateway),
         collection_(std::move(collection)),
+        has_client_left_(options.cancelled),
         options_(std::move(options)),
         op_(std::move(op)),
-        filter_(std::move(filter)) {}
+        filter_(std::move(filter)) {
+    DetachFromClient(&options_);
+  }
 
   Task<MergedWriteResult> Run() {
     const Status status = co_await WritePages();
@@ -104,9 +108,41 @@ class FilteredWrite {
   }
 
   Task<RecordsResult> Read(std::optional<PointId> start, FilterRef filter) {
-    co_return co_await AwaitCall<RecordsResult>([&](auto done) {
+    auto page = co_await AwaitCall<RecordsResult>([&](auto done) {
       gateway_.Scroll(collection_, {start, kPagePoints, filter}, {}, options_, std::move(done));
     });
+    VECTRON_CO_RETURN_IF_ERROR(page.status());
+    if (has_client_left_ == nullptr || !*has_client_left_) {
+      MergeSessionToken(page->token, &seen_with_client_);
+    } else {
+      const auto info = co_await AwaitCall<cluster::CollectionInfo>(
+          [&](auto done) { gateway_.FindCollection(collection_, options_, std::move(done)); });
+      VECTRON_CO_RETURN_IF_ERROR(info.status());
+      VECTRON_CO_RETURN_IF_ERROR(RemoveLaterWrites(*info, &*page));
+    }
+    co_return *std::move(page);
+  }
+
+  // A client that has given up may write again, for example the new chunks of a document whose old
+  // ones it is deleting. So this removes the points that have been written since it left. Fails if
+  // that is unknown: if it left before the first read, or a shard has been split or merged since.
+  Status RemoveLaterWrites(const cluster::CollectionInfo& info, RecordsResult* page) const {
+    const std::map<ShardId, LogIndex> seen(seen_with_client_.seen.begin(),
+                                           seen_with_client_.seen.end());
+    std::vector<Record> kept;
+    for (const auto& read : page->token.seen) {
+      const cluster::ShardInfo* const shard = info.FindShard(read.first);
+      if (shard == nullptr || !seen.contains(read.first))
+        return MakeError(Reason::kCancelled, "the client has given up");
+      for (const Record& record : page->records) {
+        if (shard->range.Contains(record.id.ShardingHash()) &&
+            record.version <= seen.at(read.first).value()) {
+          kept.push_back(record);
+        }
+      }
+    }
+    page->records = std::move(kept);
+    return OkStatus();
   }
 
   // Returns those of `ids` that still match, and that no earlier attempt has changed.
@@ -168,10 +204,12 @@ class FilteredWrite {
 
   DataGateway& gateway_;
   const std::string collection_;
-  const RequestOptions options_;
+  const std::atomic<bool>* const has_client_left_;  // May be null.
+  RequestOptions options_;
   const WriteOp op_;
   const FilterRef filter_;
   PageProgress page_;
+  SessionToken seen_with_client_;  // What the reads had seen when the client was last there.
   MergedWriteResult result_;
 };
 
@@ -188,7 +226,6 @@ void WriteByFilter(DataGateway* gateway, std::string collection, WriteOp op, Fil
   // pages cannot use that session.
   options.write_session = {};
   options.origin = RequestOptions::Origin::kFilteredWrite;
-  DetachFromClient(&options);
   EnsureCatalogSnapshot(CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
   StartOwned(std::make_unique<FilteredWrite>(gateway, std::move(collection), std::move(op),
                                              std::move(filter), std::move(options)),

@@ -48,6 +48,16 @@ int64_t StartOfPeriod(int64_t time_us, CalendarUnit unit) {
   return (start - epoch) * kUsPerSecond;
 }
 
+ExactNumber BucketOf(ExactNumber number, double interval) {
+  if (IsIntegral(interval)) {
+    const ExactNumber rest = std::fmod(number, ExactNumber{interval});
+    return std::round((number - rest) / interval) - (rest < 0 ? 1 : 0);
+  }
+  // Neither 0.3 nor 0.1 is a double, but 0.3 must start a bucket of the width 0.1.
+  const ExactNumber quotient = number / interval;
+  return std::floor(quotient + std::abs(quotient) * 0x1p-51);
+}
+
 Status TooManyBucketsError() {
   return MakeError(Reason::kLimitExceeded,
                    fmt::format("the histogram has more than {} buckets; use a wider interval, or a "
@@ -87,7 +97,7 @@ Status Statistics::Add(const StatisticsAggregation& spec, const AggregationValue
   if (spec.unit != CalendarUnit::kNone)
     return AddToBucket(StartOfPeriod(static_cast<int64_t>(exact), spec.unit), times, &buckets);
   if (spec.interval == 0) return OkStatus();
-  const double key = std::floor(high / spec.interval);
+  const ExactNumber key = BucketOf(exact, spec.interval);
   if (std::abs(key) < 0x1p53) return AddToBucket(static_cast<int64_t>(key), times, &buckets);
   return InvalidArgument(
       fmt::format("the interval {} is too narrow for the value {}", spec.interval, high));

@@ -445,6 +445,14 @@ Status ValidateTextScoring(const TextScoring& text) {
   return OkStatus();
 }
 
+// Returns whether both paths go through all elements of one array.
+bool ShareArray(const PayloadPath& a, const PayloadPath& b) {
+  const auto end = std::mismatch(a.steps.begin(), a.steps.end(), b.steps.begin(), b.steps.end());
+  return std::any_of(a.steps.begin(), end.first, [](const PayloadPath::Step& step) {
+    return step.kind == PayloadPath::Step::Kind::kEveryElement;
+  });
+}
+
 }  // namespace
 
 Status ValidateWrite(const CollectionConfig& config, const WriteOp& op, const Limits& limits) {
@@ -511,6 +519,10 @@ Status ValidateAggregation(const CollectionConfig& config, const AggregationQuer
       return InvalidArgument("the interval of datetimes must be a period, such as \"day\"");
     if (!statistics->is_datetime && statistics->unit != CalendarUnit::kNone)
       return InvalidArgument("a period is an interval only for the type \"datetime\"");
+    if (statistics->group_by.has_value() && ShareArray(statistics->path, *statistics->group_by)) {
+      return InvalidArgument(
+          "'key' and 'group_by' are in the same array, but only whole points can be grouped");
+    }
   }
   const auto* spec = std::get_if<SparseIndexAggregation>(&query.spec);
   if (spec == nullptr) return OkStatus();

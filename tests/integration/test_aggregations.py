@@ -177,6 +177,20 @@ def test_sum_loses_no_digits(shared_server, name, values, total):
     assert call(shared_server, "POST", path + "/aggregate", {"key": "n"})["sum"] == total
 
 
+@pytest.mark.parametrize(
+    ("name", "values", "interval", "starts"),
+    [
+        ("cents", [n / 100 for n in range(-500, 500)], 0.01, [n / 100 for n in range(-500, 500)]),
+        ("nanoseconds", [17 * 10**17 - 1, -1, 0], 10**9, [-(10**9), 0, 17 * 10**17 - 10**9]),
+    ],
+)
+def test_values_at_boundaries_are_in_their_buckets(shared_server, name, values, interval, starts):
+    path = create(shared_server, name)
+    load(shared_server, path, values)
+    result = call(shared_server, "POST", path + "/aggregate", {"key": "n", "interval": interval})
+    assert result["histogram"] == [{"from": start, "count": 1} for start in starts]
+
+
 def test_tenants_see_only_their_points(shared_server):
     path = create(shared_server, "tenants", sharding_method="custom")
     for tenant, value in [("a", 1), ("b", 100)]:
@@ -197,6 +211,7 @@ def test_what_cannot_be_answered_is_an_error(shared_server):
         assert message in response["status"]["error"]
 
     check("more than 10000 buckets", interval=1)
+    check("in the same array", key="items[].price", group_by="items[].color")
     check("too narrow", interval=1e-300)
     check("greater than 0", interval=0)
     check("only for the type", interval="day")

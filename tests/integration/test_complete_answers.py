@@ -121,7 +121,7 @@ def test_a_facet_counts_fractions_in_a_form_that_clients_accept(small, shards):
 
 @pytest.mark.parametrize("kind", ["filter", "batch", "grpc"])
 def test_a_long_write_goes_on_after_its_client_has_left(shared_server, kind):
-    count = 20_000 if kind != "batch" else 1_000
+    count = 20_500 if kind != "batch" else 1_000
     name, path = create(shared_server, [{}] * count)
 
     def left():
@@ -142,7 +142,12 @@ def test_a_long_write_goes_on_after_its_client_has_left(shared_server, kind):
         with contextlib.closing(http.client.HTTPConnection(shared_server.http_address)) as client:
             client.request("POST", path + route, json.dumps(body))
             wait_until(lambda: left() < count, interval_s=0.001)
-    wait_until(lambda: left() == 0)
+    # What the client writes next must survive.
+    later = [{"id": count + i, "vector": {}} for i in range(10)]
+    shared_server.call("PUT", path + "/points", {"points": later})
+    ids = [point["id"] for point in later]
+    wait_until(lambda: left() <= len(later))
+    assert len(shared_server.call("POST", path + "/points", {"ids": ids})) == left() == len(later)
 
 
 def test_a_text_query_warns_when_it_leaves_out_terms(shared_server):

@@ -145,7 +145,8 @@ class MatrixComputation {
     std::vector<const float*> vectors;
     for (ScoredRecord& hit : sample) {
       std::vector<float>& values = hit.record.vectors.front().values;
-      if (field.metric == Metric::kCosine && !options_.normalize_cosine) Normalize(values);
+      // Stored vectors of the narrower datatypes do not have unit length, even in Qdrant's API.
+      if (field.metric == Metric::kCosine) Normalize(values);
       vectors.push_back(values.data());
       id_bytes_max = std::max(id_bytes_max, hit.record.id.key_bytes());
     }

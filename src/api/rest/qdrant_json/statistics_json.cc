@@ -12,6 +12,7 @@
 #include "api/rest/qdrant_json/json_reader.h"
 #include "base/budget.h"
 #include "model/payload/json_writer.h"
+#include "model/payload/number.h"
 
 namespace vectron::api::rest {
 namespace {
@@ -52,6 +53,13 @@ void WriteAggregatedValue(const AggregationValue& value, bool is_datetime, JsonW
   }
 }
 
+// Leaves out the digits that come only from the binary form of the interval.
+std::string StartOfBucket(int64_t key, double interval) {
+  if (IsIntegral(interval)) return fmt::format("{}", key * static_cast<__int128_t>(interval));
+  const double start = static_cast<double>(key) * interval;
+  return fmt::format("{:.15g}", std::max(start, -1.797e308));
+}
+
 // Writes the members that the whole result and a group have in common.
 Status WriteStatistics(const StatisticsAggregation& spec, uint64_t point_count,
                        const Statistics& statistics, JsonWriter* json) {
@@ -77,9 +85,12 @@ Status WriteStatistics(const StatisticsAggregation& spec, uint64_t point_count,
   if (spec.interval == 0 && spec.unit == CalendarUnit::kNone) return OkStatus();
   json->Key("histogram").Begin('[');
   for (const auto& [key, count] : statistics.buckets) {
-    AggregationValue start = key;
-    if (!spec.is_datetime) start = static_cast<double>(key) * spec.interval;
-    WriteAggregatedValue(start, spec.is_datetime, &json->Begin('{').Key("from"));
+    json->Begin('{').Key("from");
+    if (spec.is_datetime) {
+      WriteAggregatedValue(key, /*is_datetime=*/true, json);
+    } else {
+      json->Raw(StartOfBucket(key, spec.interval));
+    }
     json->Key("count").Value(count).End('}');
   }
   json->End(']');
