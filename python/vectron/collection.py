@@ -6,6 +6,7 @@ import concurrent.futures
 import contextlib
 import functools
 import itertools
+import numbers
 import time
 import warnings
 from collections.abc import Callable, Coroutine, Iterable, Mapping
@@ -22,7 +23,7 @@ from vectron.data.rest import QdrantClientRest, Retrier, collection_path
 from vectron.data.search import Hit, Searcher
 from vectron.data.source import split_into_batches
 from vectron.transport import Convertible, to_builtin
-from vectron.where import to_filter
+from vectron.where import restricts, to_filter
 
 if TYPE_CHECKING:
     import pandas
@@ -72,7 +73,9 @@ def _plain(value):
 
 
 def _ids(ids):
-    return frame.parse_ids([ids] if isinstance(ids, str | int) else frame.as_column(ids))
+    return frame.parse_ids(
+        [ids] if isinstance(ids, str | numbers.Integral) else frame.as_column(ids)
+    )
 
 
 def _combined(where, filter, ids=None):
@@ -237,7 +240,7 @@ class Collection:
         filter: "Filter | Convertible | None" = None,
     ) -> None:
         """Deletes the points that match all arguments. At least one must restrict them."""
-        if where or _plain(filter):
+        if restricts(_combined(where, filter) or {}):
             self._post("delete", {"filter": _combined(where, filter, ids)})
         elif ids is None:
             raise ValueError("name the points to delete, or call the client's delete_collection")

@@ -30,6 +30,8 @@ def to_builtin(value):
     """Returns the dict, list or number for a value that a JSON encoder does not know."""
     if isinstance(value, pydantic.BaseModel):
         return value.model_dump(mode="json", by_alias=True, exclude_unset=True, exclude_none=True)
+    if isinstance(value, np.datetime64):  # With nanoseconds, `tolist` would give an integer.
+        return value.astype("datetime64[us]").item()
     if hasattr(value, "tolist"):
         return value.tolist()
     if isinstance(value, datetime.date):  # a subclass, such as that of pandas
@@ -103,7 +105,9 @@ def _check(response):
 
 def _decode(response):
     try:
-        body = orjson.loads(response.content)
+        # An exact sum can exceed 64 bits, which orjson would round.
+        is_sum = response.request.url.path.endswith("/aggregate")
+        body = response.json() if is_sum else orjson.loads(response.content)
     except ValueError as error:
         raise RequestFailed(f"{response.request.url}: invalid response: {error}") from None
     if session := response.headers.get("Vectron-Session"):

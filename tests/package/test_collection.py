@@ -266,3 +266,35 @@ def test_delete_needs_a_condition_and_applies_all_of_them(client):
 def test_errors_say_what_is_wrong(client, arguments, error):
     with pytest.raises(ValueError, match=error):
         client.collection("c").add(**arguments)
+
+
+def test_where_matches_the_columns_that_add_has_stored(client):
+    times = np.array(["2024-01-01", "2024-06-01"], "datetime64[ns]")
+    rows = client.collection("c")
+    rows.add(
+        [
+            {"id": 1, "vector": [1, 0], "user.name": "a", "No. of pages": 5, "at": times[0]},
+            {"id": 2, "vector": [0, 1], "user": {"name": "a"}, "at": times[1]},
+            {"id": 3, "vector": [1, 1], "user.name": "b"},
+        ]
+    )
+    for where, ids in [
+        ({"user.name": "a"}, [1, 2]),
+        ({"user.name": {"$ne": "a"}}, [3]),
+        ({"user.name": None}, []),
+        ({"No. of pages": {"$gt": 4}}, [1]),
+        ({"at": {"$gte": times[1]}}, [2]),
+        ({"at": times[0]}, [1]),
+    ]:
+        assert [hit.id for hit in rows.get(where=where)] == ids, where
+    assert len(rows.get(np.int64(1))) == 1
+
+
+def test_delete_refuses_conditions_that_are_empty(client):
+    books = client.collection("c")
+    books.add(BOOKS)
+    empty = [{"where": {"$and": []}}, {"where": {"$or": [{}]}}, {"filter": {"should": []}}]
+    for arguments in [*empty, {"filter": models.Filter(must=[])}]:
+        with pytest.raises(ValueError, match="name the points"):
+            books.delete(**arguments)
+    assert books.count() == len(BOOKS)

@@ -81,6 +81,13 @@ def test_collection_and_command(shared_server, capsys):
         with pytest.raises(TransferError, match="has tenants"):
             client.collection("shared").duplicates(1)
 
+        field = {"size": 3, "distance": "Cosine", "datatype": "uint8"}
+        client.api.create_collection("bytes", vectors=field)
+        client.collection("bytes").add(ids=[1, 2, 3], vectors=[[10, 1, 0], [20, 2, 0], [9, 9, 9]])
+        assert client.collection("bytes").duplicates(1) == [[1, 2]]
+        pair = client.search_matrix_pairs("bytes", limit=1).pairs[0]
+        assert (pair.a, pair.b, pair.score) == (1, 2, pytest.approx(1))
+
     assert cli.main(["duplicates", "items", "--threshold=0.999", f"--url={url}"]) == 0
     lines = capsys.readouterr().out.splitlines()
     expected = expected_groups(vectors, "Cosine", 0.999)

@@ -7,7 +7,6 @@ two sketches are at least as similar as their vectors, so only the few pairs who
 similar enough need their whole vectors. See ADR 106.
 """
 
-import array
 import math
 import tempfile
 
@@ -33,6 +32,7 @@ _COSINE_TOLERANCE = 1e-6  # Equal vectors in float32 can miss a similarity of 1 
 class _Point(msgspec.Struct):
     id: int | str
     vector: list[float] | dict[str, list[float]]
+    shard_key: int | str | None = None
 
 
 class _Page(msgspec.Struct):
@@ -52,8 +52,6 @@ def find_in_collection(rest, name, threshold, using=None, filter=None, tenant=No
     field = text.dense_fields(info).get(using)
     if field is None or field.get("multivector_config"):
         raise TransferError(f"the collection {name} has no dense vector field {using!r}")
-    if tenant is None and info["config"]["params"].get("sharding_method") == "custom":
-        raise TransferError(f"the collection {name} has tenants. Name the one to look in")
     distance = field["distance"]
     low, high = {"Cosine": (-1, 1), "Dot": (-math.inf, math.inf)}.get(distance, (0, math.inf))
     if not (math.isfinite(threshold) and low <= threshold <= high):
@@ -65,13 +63,20 @@ def find_in_collection(rest, name, threshold, using=None, filter=None, tenant=No
     total = rest.call("POST", f"{path}/count", request)["count"]
     request["limit"] = allowed_page_size(info["config"].get("strict_mode_config") or {}, _PAGE_SIZE)
     request |= {"with_payload": False, "with_vector": [using]}
-    ids = []
+    ids, tenants = [], set()
     with tempfile.TemporaryFile() as file:
         points = _scroll(rest, f"{path}/scroll", request)
         for point in progress(f"reading {name}", total, items=points, unit="points"):
             ids.append(point.id)
+            # A credential that is bound to a tenant need not name it.
+            tenants.add(point.shard_key)
+            if len(tenants) > 1:
+                raise TransferError(f"the collection {name} has tenants. Name the one to look in")
             vector = point.vector[using] if isinstance(point.vector, dict) else point.vector
-            file.write(array.array("f", vector))
+            vector = np.array(vector)
+            if distance == "Cosine":  # Stored vectors of the narrower datatypes have other lengths.
+                vector /= np.linalg.norm(vector) or 1
+            file.write(vector.astype(np.float32))
         if len(ids) < 2:
             return []
         file.flush()
