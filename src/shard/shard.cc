@@ -150,7 +150,7 @@ Status Shard::DeferUntilLoaded() const {
   const Status last_attempt = loader_->index_load_status();
   if (ReasonOf(last_attempt) != Reason::kMemoryFull)
     return RecoveringError("this replica is being loaded into memory");
-  return RecoveringError("this replica cannot be loaded until others are idle: " +
+  return RecoveringError("there is not enough memory to load this replica: " +
                          std::string(last_attempt.message()));
 }
 
@@ -513,6 +513,11 @@ ShardStats Shard::Stats() const {
     stats.vector_bytes = StoredPart(*loader_, &StoreState::totals).vector_bytes;
     // An index has been declared, and is about to be built.
     if (now.has_changes) stats.unindexed_payload_count = stats.point_count;
+    // A shard that is too large to be loaded must not look ready until a search finds that out.
+    const MemoryGovernor* const memory = environment_.memory;
+    const uint64_t bytes = stats.index_bytes - stats.shrinkable_index_bytes;
+    if (memory != nullptr && bytes > memory->soft_limit_bytes() && !memory->Fits(bytes))
+      stats.unindexed_vector_count = std::exchange(stats.indexed_vector_count, 0);
   }
   const ShardDescriptorPtr descriptor =
       now.state != nullptr ? now.state->view()->store->descriptor() : now.summary->descriptor;

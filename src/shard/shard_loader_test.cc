@@ -334,11 +334,26 @@ TEST_F(UnloadingTest, AStartAndASnapshotChooseTheIndexThatFits) {
   EXPECT_TRUE(memory_.Fits(99'999)) << "memory is still reserved";
 }
 
+TEST_F(UnloadingTest, AStartWithLessMemoryEndsAlthoughAnIndexChangeIsPending) {
+  options_.large_index_bytes = 1;
+  PinGraphs();
+  for (const int field : {0, 1}) options_.descriptor.vectors[field].index.set_m(64);
+  declared_.vectors = options_.descriptor.vectors;
+  Open();
+  Fill();
+  MakeDurable();
+  for (const int field : {0, 1}) options_.descriptor.vectors[field].index.set_m(4);
+  declared_.vectors = options_.descriptor.vectors;
+  LeaveFree(100'000);
+  Open();
+  EXPECT_EQ(Search(), OkStatus());
+}
+
 TEST_F(UnloadingTest, AGraphThatIsBeingReplacedServesAndGrowsOnlyWithItsReplacement) {
   declared_.vectors = options_.descriptor.vectors;
   Open();
   Fill();
-  used_bytes_ = memory_.soft_limit_bytes();
+  used_bytes_ = memory_.high_watermark_bytes();
   std::atomic<bool> is_paused = true;
   scheduler_->Submit(Scheduler::Priority::kHigh, [&] { is_paused.wait(true); });
   ASSERT_EQ(shard_->SetIndexSize(IndexSize::kSmallest), OkStatus());

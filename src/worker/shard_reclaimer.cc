@@ -55,14 +55,16 @@ void ShardReclaimer::Stop() {
 
 void ShardReclaimer::UnloadIdleShards(absl::FunctionRef<MemoryGovernor::Shortage()> find_shortage) {
   MemoryGovernor::Shortage shortage = find_shortage();
-  if (!environment_.has_disk_space()) return;
+  const bool has_disk_space = environment_.has_disk_space();
   const TimePoint now = environment_.runtime->Now();
   std::erase_if(retry_at_, [now](const auto& entry) { return entry.second <= now; });
   const TestConfig* const test = ActiveTestConfig();
   const std::vector<HostedShardPtr> shards = OpenShardsOf(*environment_.table);
   const std::vector<ShardUse> uses = UsesOf(shards);
   for (const UnloadCandidate& candidate : ListUnloadCandidates(uses, now)) {
-    if (is_stopping_) return;
+    // Unloading flushes the store. Only a lack of file descriptors is worse than using the reserve.
+    if (is_stopping_ || (!has_disk_space && shortage != MemoryGovernor::Shortage::kOpenStores))
+      return;
     const HostedShard& hosted = *shards[candidate.position];
     const shard::ShardUsage& usage = uses[candidate.position].usage;
     const bool is_due_in_test =

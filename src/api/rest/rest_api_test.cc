@@ -197,7 +197,8 @@ TEST_F(RestApiTest, RejectsInvalidAndUnsupportedSettings) {
   EXPECT_EQ(create(R"({"size":2,"distance":"Dot","colour":1})"),
             "400 vectors.colour: unknown field 'colour'");
   EXPECT_EQ(create(R"({"size":2,"distance":"Dot","datatype":"float8"})"),
-            "400 vectors.datatype: the supported datatypes are float32, float16 and uint8");
+            "400 vectors.datatype: the supported datatypes are float32, float16, uint8, "
+            "turbo4, turbo8 and turbo16");
   EXPECT_THAT(create(R"({"size":2,"distance":"Dot","multivector_config":{}})"),
               HasSubstr("the 'comparator' is missing"));
   EXPECT_THAT(create(valid_vectors, R"(,"sparse_vectors":{"s":{"modifier":"tf"}})"),

@@ -28,7 +28,7 @@ TEST(PayloadIndexTest, RejectsUnknownEnumValues) {
   index = {.type = PayloadType::kText, .memory = static_cast<MemoryPlacement>(4)};
   EXPECT_FALSE(NormalizePayloadIndex(&index).ok());
   index = {.type = PayloadType::kText};
-  index.text.tokenizer = static_cast<Tokenizer>(6);
+  index.text.tokenizer = static_cast<Tokenizer>(7);
   EXPECT_FALSE(NormalizePayloadIndex(&index).ok());
 }
 

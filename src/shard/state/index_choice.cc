@@ -65,23 +65,28 @@ const Index* ReplacementOf(const FieldKinds& field, const IndexSet::Members& mem
   return nullptr;
 }
 
-// Makes the smallest kind serve the field at once, if another one does. The new index is behind.
-Status DropForSmallest(ShardState& state, size_t field_number) {
+// Drops the index that serves the field, in favor of one of `kind` with the declared settings, if
+// that is smaller. Returns whether it did. The new index is behind.
+StatusOr<bool> DropForSmaller(ShardState& state, size_t field_number, const IndexKind* kind) {
   MutexLock lock(state.apply_mutex);
   const ReadViewPtr view = state.view();
   for (const FieldKinds& field : FieldsOf(state, *view)) {
-    if (field.number != field_number || field.Difference(field.serving, field.smallest) == 0)
-      continue;
-    CoverageMark("index_dropped_for_memory");
+    if (field.number != field_number) continue;
     const auto descriptor = std::make_shared<ShardDescriptor>(*view->store->descriptor());
-    descriptor->vectors[field_number].index.set_kind(field.smallest->setting);
+    VectorConfig& settings = descriptor->vectors[field_number];
+    const uint64_t serving_bytes = field.serving->estimate_bytes(settings, field.count);
+    settings = WithIndexSettings(settings, field.settings);
+    settings.index.set_kind(kind->setting);
+    if (kind->estimate_bytes(settings, field.count) >= serving_bytes) break;
+    CoverageMark("index_dropped_for_memory");
     VECTRON_RETURN_IF_ERROR(state.ChangeDescriptor(descriptor));
     VECTRON_LOG_WARN(
         "shard {}: dropped the {} index of vector field \"{}\" for lack of memory; rebuilding it "
         "as {}",
-        state.shard_id().value(), field.serving->name, field.settings.name, field.smallest->name);
+        state.shard_id().value(), field.serving->name, field.settings.name, kind->name);
+    return true;
   }
-  return OkStatus();
+  return false;
 }
 
 // Call when a serving index of `bytes` does not fit. Returns whether to stop waiting for memory.
@@ -131,15 +136,21 @@ StatusOr<bool> ReserveOrReplace(ShardState& state, const IndexSet::Member& membe
   }
   if (IsRebuild(member)) return reserved;
 
-  const uint64_t rebuilt_bytes = field->BytesOf(kind);
+  const uint64_t rebuilt_bytes = kind->estimate_bytes(index.settings(), field->count);
   if (loaded_bytes == 0 && rebuilt_bytes < bytes / 8 * 7 &&
       context.memory->Fits(rebuilt_bytes, need)) {
     state.indexes.Rebuild(member.index);
     return false;
   }
-  if (!has_alternative || !IsShortageLasting(state, bytes)) return reserved;
-  VECTRON_RETURN_IF_ERROR(DropForSmallest(state, number));
-  return false;
+  // The user may have changed the settings, for example the quantization, to make the index fit.
+  const bool may_keep_kind = field->BytesOf(kind) < rebuilt_bytes &&
+                             (field->fastest == kind || field->smallest == kind) &&
+                             context.memory->Fits(field->BytesOf(kind), need);
+  if (!(may_keep_kind || has_alternative) || !IsShortageLasting(state, bytes)) return reserved;
+  VECTRON_ASSIGN_OR_RETURN(const bool is_dropped,
+                           DropForSmaller(state, number, may_keep_kind ? kind : field->smallest));
+  if (is_dropped) return false;
+  return reserved;
 }
 
 IndexSizes IndexSizesOf(const ShardState& state) {
@@ -169,7 +180,7 @@ Status SetIndexSize(ShardState& state, IndexSize size) {
     state.indexes.Choose(field.number,
                          (size == IndexSize::kFastest ? field.fastest : field.smallest)->setting);
     if (size == IndexSize::kSmallestAtOnce && field.serving != field.smallest)
-      VECTRON_RETURN_IF_ERROR(DropForSmallest(state, field.number));
+      VECTRON_RETURN_IF_ERROR(DropForSmaller(state, field.number, field.smallest).status());
   }
   if (!IndexSizesOf(state).is_shrinking) {
     state.point_count_before_shrinking = 0;
