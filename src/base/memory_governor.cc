@@ -218,7 +218,7 @@ MemoryGovernor::IndexBudget MemoryGovernor::MakeIndexBudget(TimePoint now) {
   return {.excess_bytes = Above(needed, soft_limit_bytes()),
           .saving_bytes_min = ActiveTestConfig() != nullptr ? 0 : limit_bytes_ / kSavingDivisor,
           .spare_bytes = Above(soft_limit_bytes(), needed + reserved_bytes_) / 2,
-          .is_over = needed + limit_bytes_ / kCancelMarginDivisor < soft_limit_bytes(),
+          .has_ended = needed + limit_bytes_ / kCancelMarginDivisor < soft_limit_bytes(),
           .is_urgent = used >= high_watermark_bytes_ / 2 + critical_bytes_ / 2};
 }
 

@@ -27,16 +27,16 @@ enum class MemoryNeed : uint8_t {
 // allocation is missed. Cached data does not count as used. These levels apply to limits of 640 MiB
 // or more:
 //
-//   72%  The *soft limit*. Caches may use the memory below it. Above it, the governor reclaims
-//   memory
-//        in this order: it evicts caches, unloads idle shards, and has indexes replaced by smaller
-//        ones.
-//   80%  The *high watermark*. Writes that add data wait or fail, unless indexes are being
-//   replaced. 85%  An index that is being replaced is dropped at once, instead of serving until the
-//   end. 90%  The *critical level*. No memory is granted. The rest is for requests and compactions.
+// - 72% is the *soft limit*. Caches may use the memory below it. Above it, the governor evicts
+//   caches, then unloads idle shards, and then has indexes replaced by smaller ones.
+// - 80% is the *high watermark*. Writes that add data wait or fail, unless indexes are being
+//   replaced.
+// - At 85%, an index that is being replaced is dropped at once, instead of serving until the end.
+// - 90% is the *critical level*. No memory is granted. The rest is for requests and compactions.
 //
 // Whoever is about to allocate much memory first obtains a MemoryReservation. Open stores are a
-// second budget, because each takes file descriptors, and unloading idle shards reclaims those too.
+// second budget, because each takes file descriptors, and any shard may be unloaded to free them.
+// While the disk is low, shards are unloaded only for that, because unloading writes to it.
 //
 // Thread-safe.
 class MemoryGovernor {
@@ -58,7 +58,7 @@ class MemoryGovernor {
     uint64_t saving_bytes_min = 0;
     // Faster indexes may take this much more memory.
     uint64_t spare_bytes = 0;
-    bool is_over = false;    // The shortage has passed, so replacements may be cancelled.
+    bool has_ended = false;  // The shortage is over, so replacements may be cancelled.
     bool is_urgent = false;  // The old indexes must be dropped before the new ones are built.
   };
   // Frees the memory that shards hold. The governor calls it from one thread.

@@ -113,9 +113,9 @@ TEST_F(MemoryGovernorTest, WritesContinueWhileIndexesShrinkAndTheOldOnesAreDropp
   ReclaimAt(850);
   EXPECT_EQ(WriteResult(), Reason::kNone);
   EXPECT_TRUE(budget_.is_urgent);
-  EXPECT_FALSE(budget_.is_over);
+  EXPECT_FALSE(budget_.has_ended);
   ReclaimAt(610);
-  EXPECT_TRUE(budget_.is_over);
+  EXPECT_TRUE(budget_.has_ended);
 }
 
 TEST_F(MemoryGovernorTest, AReplacedIndexHasTimeToLeaveBeforeAnotherIsReplacedOrWritesFail) {

@@ -16,7 +16,7 @@ namespace vectron {
 
 // Runs the background work of a node's shards. Work is divided into *jobs*, and a job into *steps*.
 // The jobs of one priority take turns, one step each, so a job with much work cannot starve
-// another.
+// another. A step may block for some seconds, and keeps its thread meanwhile.
 //
 // Each priority has its own threads, because an unprivileged thread cannot raise its operating
 // system priority again after lowering it. A step therefore never waits for a step of another
@@ -55,7 +55,7 @@ class Scheduler {
         : scheduler_(*scheduler), priority_(priority), step_(std::move(step)), threads_(threads) {}
     ~Job() { Stop(); }
 
-    // Makes sure that a step begins after this call, even if the job is pausing. Never blocks.
+    // Makes sure that a step begins after this call, even if the job is pausing. Does not wait.
     void Wake();
     // Waits for the running steps, and prevents further ones. A step must not call it. Idempotent.
     void Stop();

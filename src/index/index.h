@@ -58,7 +58,7 @@ class IndexContext {
 // The files of an index, and the points that they contain.
 struct SavedIndex {
   IndexDefinition definition;
-  std::optional<internal::AutomaticIndex> automatic = {};  // Set if a filter asked for the index.
+  std::optional<internal::AutomaticIndex> automatic = {};  // Set if the shard made it by itself.
   Number cursor = 1;  // The files contain all live points whose numbers are lower than this.
   std::vector<IndexFilePtr> files = {};
 };

@@ -89,7 +89,7 @@ std::vector<std::optional<shard::IndexSize>> ChooseIndexSizes(
     const shard::IndexSizes& sizes = collections[i];
     const bool has_shrunk = sizes.growth_bytes > 0;
     if (sizes.is_shrinking) {
-      choices[i] = budget.is_over && !has_shrunk ? IndexSize::kFastest : smallest;
+      choices[i] = budget.has_ended && !has_shrunk ? IndexSize::kFastest : smallest;
     } else if (sizes.is_growing) {
       choices[i] = budget.excess_bytes > 0 ? smallest : IndexSize::kFastest;
     } else if (has_shrunk && sizes.growth_bytes <= spare_bytes) {

@@ -77,9 +77,9 @@ TEST(IndexSizePolicyTest, AReplacementInProgressCountsAndIsCancelledOnlyBeforeAS
   std::vector<shard::IndexSizes> sizes = {{.shrinkable_bytes = 50, .is_shrinking = true},
                                           {.shrinkable_bytes = 100}};
   EXPECT_THAT(Choose(sizes, {.excess_bytes = 50}), ElementsAre(IndexSize::kSmallest, kUnchanged));
-  EXPECT_THAT(Choose(sizes, {.is_over = true}), ElementsAre(IndexSize::kFastest, kUnchanged));
+  EXPECT_THAT(Choose(sizes, {.has_ended = true}), ElementsAre(IndexSize::kFastest, kUnchanged));
   sizes[0].growth_bytes = 50;
-  EXPECT_THAT(Choose(sizes, {.is_over = true}), ElementsAre(IndexSize::kSmallest, kUnchanged));
+  EXPECT_THAT(Choose(sizes, {.has_ended = true}), ElementsAre(IndexSize::kSmallest, kUnchanged));
 }
 
 TEST(IndexSizePolicyTest, CollectionsDoNotShareTheSpareMemoryToGrow) {

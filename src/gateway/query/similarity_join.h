@@ -23,8 +23,7 @@ namespace vectron::gateway {
 //
 // The caller says which similarity each vector needs. With a constant, the result is all pairs
 // above it. If the caller raises a threshold to the vector's k-th best similarity so far, the
-// result has the k nearest neighbors. A collection that does not fit in memory can be joined two
-// blocks at a time.
+// result has the k nearest neighbors.
 //
 // Immutable, and therefore thread-safe.
 class SimilarityJoin {

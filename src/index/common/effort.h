@@ -8,8 +8,8 @@ namespace vectron::index {
 // How much work an approximate search should do, as a beam width or as a recall target. Each index
 // translates it into its own terms, so callers need not know the kind of index (ADR 97).
 //
-// At least one of the fields must be set. If both are, the client has asked for neither, and they
-// are defaults: the graph uses `ef`, and IVF uses `recall`.
+// At least one of the fields must be set. Both are set only for the server's defaults: the
+// graph then uses `ef`, and IVF uses `recall`.
 //
 // In the methods, `k` is the number of hits that the search contributes to the final result (see
 // SearchOptions::ShareOf).
@@ -38,7 +38,7 @@ struct Effort {
 // Decides from a search's own progress when it has reached a recall target (ADR 97).
 //
 // The search watches its best `watched_count` candidates. A candidate is *late* if the search found
-// it after the first 1 / kLateFactor of its work so far. Many late candidates mean that more work
+// it in the last three quarters of its work so far. Many late candidates mean that more work
 // would still improve the result, so the search may stop only when at most `late_count_max` are.
 struct StoppingRule {
   static constexpr double kLateFactor = 4;

@@ -16,17 +16,19 @@ bool IsRebuild(const IndexSet::Member& member);
 
 // Reserves the memory that an index which is behind still needs to become current. The caller must
 // have claimed the index. Every index passes through here before it is loaded or built, whether at
-// a start, after unloading, from a snapshot or a backup, or after damage.
+// a start, after unloading, from a snapshot or a backup, or after damage. A small one reserves
+// nothing.
 //
 // If a serving index does not fit, even after idle shards have been unloaded, this tries in order:
 // - building it from the store, if its saved files have many points that were deleted since
 // - waiting up to ShardState::memory_wait for other shards to become idle
+// - the declared settings, if they have been changed to need less than those of the index
 // - the smallest kind of index that the field allows.
 // Returns false if it has put another index in the place of this one, and MEMORY_FULL if the caller
 // should try again later.
 StatusOr<bool> ReserveOrReplace(ShardState& state, const IndexSet::Member& member);
 
-// Leaves IndexSizes::memory_bytes at 0.
+// Returns what changing the kinds would save or cost. Leaves IndexSizes::memory_bytes at 0.
 IndexSizes IndexSizesOf(const ShardState& state);
 // Declares the indexes of that size. The indexer builds them.
 Status SetIndexSize(ShardState& state, IndexSize size);
