@@ -141,7 +141,7 @@ def test_an_integral_float_equals_the_integer(shared_server):
     points = Collection(shared_server, [2, 2.0, [2, 2.0], 2.5])
     assert points.find(match={"value": 2}) == [0, 1, 2]
     assert points.find(match={"except": [2]}) == [3]
-    assert points.facet() == [(2, 3)]
+    assert points.facet() == [(2, 3), ("2.5", 1)]
     assert points.groups() == [(2, [0, 1, 2])]
     assert points.scroll(order_by="v") == [0, 1, 2, 3]
 
