@@ -24,7 +24,8 @@ def load(server, grpc_api, rows):
     """Creates a collection that keeps its graph. Retries writes while the node is overloaded."""
     v1 = grpc_api.messages
     vectors = {"size": rows.shape[1], "distance": "Cosine"}
-    server.call("PUT", PATH, {"vectors": vectors, "hnsw_config": {"kind": "hnsw"}})
+    graph = {"kind": "hnsw", "m": 8, "ef_construct": 32}  # These rows need no better one.
+    server.call("PUT", PATH, {"vectors": vectors, "hnsw_config": graph})
 
     def store(request):
         try:
