@@ -613,8 +613,7 @@ StatusOr<std::vector<std::vector<NodeId>>> PlanCollectionPlacement(
       if (selector.replica_count(node) <= options.replicas_per_worker_max) continue;
       return MakeError(
           Reason::kTooManyShards,
-          fmt::format("the collection would exceed the limit of {} shard replicas per worker, "
-                      "which is derived from the number of open files allowed (ulimit -n)",
+          fmt::format("the collection would exceed the limit of {} shard replicas per worker",
                       options.replicas_per_worker_max));
     }
   }
