@@ -30,7 +30,7 @@ constexpr uint32_t kManifestFormat = 2;
 constexpr uint64_t kBackupFileBytesMax = uint64_t{1} << 42;
 
 void EncodeCollection(const CollectionBackup& collection, manifest_pb::Collection* out) {
-  cluster::catalog_proto::ToProto(collection.settings, out->mutable_settings());
+  ToProto(collection.settings, out->mutable_settings());
   for (const auto& [field, index] : collection.payload_schema) {
     auto* message = out->add_payload_schema();
     message->set_field(field);
@@ -84,7 +84,8 @@ Status ValidateSettings(const cluster::CollectionSettings& settings) {
 StatusOr<CollectionBackup> DecodeCollection(const manifest_pb::Collection& in, SizesByHash* sizes) {
   CollectionBackup collection;
   collection.id = CollectionId(in.id());
-  VECTRON_ASSIGN_OR_RETURN(collection.settings, cluster::catalog_proto::FromProto(in.settings()));
+  VECTRON_ASSIGN_OR_RETURN(collection.settings,
+                           FromProto<cluster::CollectionSettings>(in.settings()));
   VECTRON_RETURN_IF_ERROR(ValidateSettings(collection.settings));
   for (const auto& field : in.payload_schema()) {
     VECTRON_ASSIGN_OR_RETURN(const PayloadPath path, PayloadPath::Parse(field.field()));
@@ -125,8 +126,7 @@ StatusOr<Manifest> DecodeManifestPayload(std::string_view payload) {
     manifest.missing_collections.push_back(name);
   }
   for (const auto& key : in.api_keys()) {
-    VECTRON_ASSIGN_OR_RETURN(manifest.api_keys.emplace_back(),
-                             cluster::catalog_proto::FromProto(key));
+    VECTRON_ASSIGN_OR_RETURN(manifest.api_keys.emplace_back(), FromProto<ApiKey>(key));
     VECTRON_RETURN_IF_ERROR(ValidateApiKey(manifest.api_keys.back()));
   }
   std::set<std::string_view> names;
@@ -191,8 +191,7 @@ std::string EncodeManifest(const Manifest& manifest) {
   out.set_cluster_id(manifest.cluster_id);
   out.set_clock_corrected_at_ms(manifest.clock_corrected_at_ms);
   for (const std::string& name : manifest.missing_collections) out.add_missing_collections(name);
-  for (const ApiKey& key : manifest.api_keys)
-    cluster::catalog_proto::ToProto(key, out.add_api_keys());
+  for (const ApiKey& key : manifest.api_keys) ToProto(key, out.add_api_keys());
   for (const CollectionBackup& collection : manifest.collections) {
     EncodeCollection(collection, out.add_collections());
   }

@@ -1,275 +1,147 @@
 #include "model/write_codec.h"
 
+#include <algorithm>
 #include <utility>
 #include <variant>
 
 namespace vectron {
 namespace {
 
+// `Message` is internal::PointId or internal::Point.
 template <typename Message>
-void EncodeIds(const std::vector<PointId>& ids, Message* out) {
-  out->mutable_ids()->Reserve(static_cast<int>(ids.size()));
-  for (const PointId& id : ids) EncodePointId(id, out->add_ids());
+void WritePointId(const PointId& id, Message* out) {
+  if (id.is_number()) {
+    out->set_number(id.number());
+  } else {
+    out->set_text(id.text().data(), id.text().size());
+  }
+  if (id.has_tenant()) out->set_tenant(id.tenant().data(), id.tenant().size());
 }
 
-void EncodePoint(const Point& point, internal::Point* out) {
-  EncodePointId(point.id, out);
+template <typename Message>
+Status ReadPointId(const Message& message, PointId* out) {
+  if (!message.has_number() && (message.text().empty() || message.text().size() > kPointIdBytesMax))
+    return InvalidArgument("invalid point id");
+  *out = message.has_number() ? PointId(message.number()) : PointId(message.text());
+  if (message.tenant().empty()) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(ValidateTenant(message.tenant()));
+  *out = out->WithTenant(message.tenant());
+  return OkStatus();
+}
+
+bool IsValidTenant(const std::string& tenant) { return ValidateTenant(tenant).ok(); }
+
+}  // namespace
+
+void ToProto(const PointId& id, internal::PointId* out) { WritePointId(id, out); }
+Status FromProto(const internal::PointId& in, PointId* out) { return ReadPointId(in, out); }
+
+void ToProto(const PayloadPath& path, std::string* out) { *out = path.ToString(); }
+Status FromProto(const std::string& text, PayloadPath* out) {
+  VECTRON_ASSIGN_OR_RETURN(*out, PayloadPath::Parse(text));
+  return OkStatus();
+}
+
+void ToProto(const FilterRef& filter, model::Filter* out) { *out = filter.message(); }
+Status FromProto(const model::Filter& in, FilterRef* out) {
+  if (&in != &model::Filter::default_instance()) *out = FilterRef::Of(in);
+  return OkStatus();
+}
+
+VECTRON_MAP_PROTO(HashRange, internal::HashRange) { VECTRON_FIELDS(first, last); }
+
+VECTRON_MAP_PROTO(TenantUsage, internal::TenantUsage) {
+  VECTRON_FIELDS(tenant, point_count, size_bytes);
+  VECTRON_ENUM_FIELD(key, value.key, KeyState::kImplicit, KeyState::kDeleted);
+}
+
+VECTRON_MAP_PROTO(NamedVector, internal::NamedVector) {
+  VECTRON_FIELDS(name, values, indices);
+  io.Require(!value.name.empty(), "name of a vector");
+}
+
+void ToProto(const Point& point, internal::Point* out) {
+  WritePointId(point.id, out);
   for (const NamedVector& vector : point.vectors) {
-    if (vector.name.empty()) {
-      EncodeArray(vector.values, out->mutable_vector());
-    } else {
-      internal::NamedVector* named_vector = out->add_named_vectors();
-      named_vector->set_name(vector.name);
-      EncodeArray(vector.values, named_vector->mutable_values());
-      if (!vector.indices.empty()) EncodeArray(vector.indices, named_vector->mutable_indices());
-    }
+    vector.name.empty() ? ToProto(vector.values, out->mutable_vector())
+                        : ToProto(vector, out->add_named_vectors());
   }
   if (!point.payload.empty()) out->set_payload(point.payload);
   out->set_written_at_s(point.written_at_s);
 }
 
-template <typename Message>
-void EncodePoints(const std::vector<Point>& points, Message* out) {
-  out->mutable_points()->Reserve(static_cast<int>(points.size()));
-  for (const Point& point : points) EncodePoint(point, out->add_points());
+Status FromProto(const internal::Point& in, Point* out) {
+  out->vectors.reserve((in.has_vector() ? 1u : 0u) + static_cast<size_t>(in.named_vectors_size()));
+  if (in.has_vector()) {
+    const OutPointer<std::vector<float>> values{&out->vectors.emplace_back().values};
+    VECTRON_RETURN_IF_ERROR(FromProto(in.vector(), values));
+  }
+  for (const internal::NamedVector& vector : in.named_vectors())
+    VECTRON_RETURN_IF_ERROR(FromProto(vector, &out->vectors.emplace_back()));
+  out->payload = in.payload();
+  out->written_at_s = in.written_at_s();
+  return ReadPointId(in, &out->id);
 }
 
-struct WriteOpEncoder {
-  internal::ShardCommand* command;
-
-  void operator()(const UpsertPoints& op) const {
-    internal::UpsertPoints* out = command->mutable_upsert_points();
-    EncodePoints(op.points, out);
-    if (op.mode == UpdateMode::kUpsert && op.condition.empty()) return;
-    out->set_mode(static_cast<uint32_t>(op.mode));
-    if (!op.condition.empty()) *out->mutable_condition() = op.condition.message();
-  }
-  void operator()(const UpdateVectors& op) const {
-    EncodePoints(op.points, command->mutable_update_vectors());
-    if (op.condition.empty()) return;
-    *command->mutable_update_vectors()->mutable_condition() = op.condition.message();
-  }
-  void operator()(const DeleteVectors& op) const {
-    EncodeIds(op.ids, command->mutable_delete_vectors());
-    for (const std::string& name : op.names) command->mutable_delete_vectors()->add_names(name);
-  }
-  void operator()(const DeletePoints& op) const {
-    EncodeIds(op.ids, command->mutable_delete_points());
-  }
-  void operator()(const SetPayload& op) const {
-    EncodeIds(op.ids, command->mutable_set_payload());
-    command->mutable_set_payload()->set_payload(op.payload);
-    command->mutable_set_payload()->set_at(op.at.ToString());
-  }
-  void operator()(const OverwritePayload& op) const {
-    EncodeIds(op.ids, command->mutable_overwrite_payload());
-    command->mutable_overwrite_payload()->set_payload(op.payload);
-  }
-  void operator()(const DeletePayloadKeys& op) const {
-    internal::DeletePayloadKeys* out = command->mutable_delete_payload_keys();
-    EncodeIds(op.ids, out);
-    for (const std::string& key : op.keys) out->add_keys(key);
-    for (const PayloadPath& path : op.paths) out->add_paths(path.ToString());
-  }
-  void operator()(const ChangeIdSet& op) const {
-    internal::ChangeIdSet* out = command->mutable_change_id_set();
-    EncodeIds(op.ids, out);
-    out->set_name(op.name);
-    out->set_kind(static_cast<uint32_t>(op.kind));
-    out->set_source(op.source);
-  }
-  void operator()(const DeleteTenant& op) const {
-    command->mutable_delete_tenant()->set_tenant(op.tenant);
-  }
-  void operator()(const AtomicBatch& op) const {
-    internal::AtomicBatch* const out = command->mutable_atomic_batch();
-    for (const WriteStep& step : op.steps) {
-      internal::AtomicBatch::Step* const message = out->add_steps();
-      EncodeWriteOp(step.op, message->mutable_command());
-      if (!step.filter.empty()) *message->mutable_filter() = step.filter.message();
-      for (const std::string& tenant : step.tenants) message->add_tenants(tenant);
-    }
-    out->set_aborts_on_failed_condition(op.aborts_on_failed_condition);
-    out->set_read_index(op.read_index.value());
-  }
-  void operator()(const ClearPayload& op) const {
-    EncodeIds(op.ids, command->mutable_clear_payload());
-  }
-};
-
-template <typename Message>
-StatusOr<PointId> DecodeId(const Message& message) {
-  PointId id(message.number());
-  if (!message.has_number()) {
-    if (message.text().empty() || message.text().size() > kPointIdBytesMax)
-      return InvalidArgument("invalid point id");
-    id = PointId(message.text());
-  }
-  if (message.tenant().empty()) return id;
-  VECTRON_RETURN_IF_ERROR(ValidateTenant(message.tenant()));
-  return id.WithTenant(message.tenant());
+VECTRON_MAP_PROTO(UpsertPoints, internal::UpsertPoints) {
+  VECTRON_FIELDS(points, condition);
+  // 0 stands for kUpsert.
+  if (message.mode() != 0 || value.mode != UpdateMode::kUpsert)
+    VECTRON_ENUM_FIELD(mode, value.mode, UpdateMode::kUpsert, UpdateMode::kUpdateOnly);
 }
 
-template <typename Message>
-Status DecodeIds(const Message& message, std::vector<PointId>* ids) {
-  ids->reserve(static_cast<size_t>(message.ids_size()));
-  for (const internal::PointId& id : message.ids()) {
-    VECTRON_ASSIGN_OR_RETURN(PointId decoded, DecodeId(id));
-    ids->push_back(std::move(decoded));
-  }
-  return OkStatus();
+VECTRON_MAP_PROTO(SetPayload, internal::SetPayload) {
+  VECTRON_FIELDS(ids, payload);
+  VECTRON_FIELD_IF_SET(at, value.at);
 }
 
-Status DecodeVector(std::string name, const std::string& bytes, Point* point) {
-  NamedVector& vector = point->vectors.emplace_back();
-  vector.name = std::move(name);
-  return DecodeArray(bytes, &vector.values);
+VECTRON_MAP_PROTO(DeletePoints, internal::DeletePoints) { VECTRON_FIELDS(ids); }
+VECTRON_MAP_PROTO(OverwritePayload, internal::OverwritePayload) { VECTRON_FIELDS(ids, payload); }
+VECTRON_MAP_PROTO(DeletePayloadKeys, internal::DeletePayloadKeys) {
+  VECTRON_FIELDS(ids, keys, paths);
+}
+VECTRON_MAP_PROTO(ClearPayload, internal::ClearPayload) { VECTRON_FIELDS(ids); }
+VECTRON_MAP_PROTO(UpdateVectors, internal::UpdateVectors) { VECTRON_FIELDS(points, condition); }
+VECTRON_MAP_PROTO(DeleteVectors, internal::DeleteVectors) { VECTRON_FIELDS(ids, names); }
+
+VECTRON_MAP_PROTO(ChangeIdSet, internal::ChangeIdSet) {
+  VECTRON_FIELDS(name, ids, source);
+  VECTRON_ENUM_FIELD(kind, value.kind, ChangeIdSet::Kind::kReplace, ChangeIdSet::Kind::kDelete);
 }
 
-template <typename Message>
-Status DecodePoints(const Message& message, std::vector<Point>* points) {
-  points->reserve(static_cast<size_t>(message.points_size()));
-  for (const internal::Point& encoded : message.points()) {
-    Point& point = points->emplace_back();
-    VECTRON_ASSIGN_OR_RETURN(point.id, DecodeId(encoded));
-    point.vectors.reserve((encoded.has_vector() ? 1u : 0u) +
-                          static_cast<size_t>(encoded.named_vectors_size()));
-    if (encoded.has_vector()) {
-      VECTRON_RETURN_IF_ERROR(DecodeVector("", encoded.vector(), &point));
-    }
-    for (const internal::NamedVector& vector : encoded.named_vectors()) {
-      if (vector.name().empty()) return InvalidArgument("named vector has no name");
-      VECTRON_RETURN_IF_ERROR(DecodeVector(vector.name(), vector.values(), &point));
-      VECTRON_RETURN_IF_ERROR(DecodeArray(vector.indices(), &point.vectors.back().indices));
-    }
-    point.payload = encoded.payload();
-    point.written_at_s = encoded.written_at_s();
-  }
-  return OkStatus();
+VECTRON_MAP_PROTO(DeleteTenant, internal::DeleteTenant) {
+  VECTRON_FIELDS(tenant);
+  io.Require(IsValidTenant(value.tenant), "tenant");
 }
 
-StatusOr<WriteOp> DecodeUpsert(const internal::UpsertPoints& message) {
-  UpsertPoints op;
-  VECTRON_RETURN_IF_ERROR(DecodePoints(message, &op.points));
-  if (message.mode() > static_cast<uint32_t>(UpdateMode::kUpdateOnly))
-    return InvalidArgument("unknown update mode");
-  if (message.mode() != 0) op.mode = static_cast<UpdateMode>(message.mode());
-  op.condition = FilterRef::Of(message.condition());
-  return WriteOp(std::move(op));
+VECTRON_MAP_PROTO(WriteStep, internal::AtomicBatch::Step) {
+  const internal::ShardCommand& command = message.command();
+  io.Require(
+      !command.has_atomic_batch() && !command.has_change_id_set() && !command.has_delete_tenant(),
+      "step: a batch can only write points");
+  VECTRON_FIELD(command, value.op);
+  VECTRON_FIELDS(filter, tenants);
+  io.Require(std::all_of(value.tenants.begin(), value.tenants.end(), IsValidTenant), "tenant");
 }
 
-StatusOr<WriteOp> DecodeIdSetChange(const internal::ChangeIdSet& message) {
-  if (message.kind() < static_cast<uint32_t>(ChangeIdSet::Kind::kReplace) ||
-      message.kind() > static_cast<uint32_t>(ChangeIdSet::Kind::kDelete)) {
-    return InvalidArgument("unknown id set operation");
-  }
-  ChangeIdSet op{
-      message.name(), static_cast<ChangeIdSet::Kind>(message.kind()), {}, message.source()};
-  VECTRON_RETURN_IF_ERROR(DecodeIds(message, &op.ids));
-  return WriteOp(std::move(op));
+VECTRON_MAP_PROTO(AtomicBatch, internal::AtomicBatch) {
+  VECTRON_FIELDS(steps, aborts_on_failed_condition, read_index);
 }
 
-StatusOr<WriteOp> DecodeBatch(const internal::AtomicBatch& message) {
-  AtomicBatch batch{{}, message.aborts_on_failed_condition(), LogIndex(message.read_index())};
-  for (const internal::AtomicBatch::Step& step : message.steps()) {
-    const internal::ShardCommand& command = step.command();
-    if (command.has_atomic_batch() || command.has_change_id_set() || command.has_delete_tenant())
-      return InvalidArgument("a batch can only write points");
-    VECTRON_ASSIGN_OR_RETURN(WriteOp op, DecodeWriteOp(command));
-    for (const std::string& tenant : step.tenants())
-      VECTRON_RETURN_IF_ERROR(ValidateTenant(tenant));
-    batch.steps.push_back({std::move(op), FilterRef::Of(step.filter()),
-                           Tenants(step.tenants().begin(), step.tenants().end())});
-  }
-  return WriteOp(std::move(batch));
-}
-
-}  // namespace
-
-StatusOr<PointId> DecodePointId(const internal::PointId& message) { return DecodeId(message); }
-
-void EncodeTenantUsage(const std::vector<TenantUsage>& usages, TenantUsageMessages* out) {
-  for (const TenantUsage& usage : usages) {
-    internal::TenantUsage* const message = out->Add();
-    message->set_tenant(usage.tenant);
-    message->set_point_count(usage.point_count);
-    message->set_size_bytes(usage.size_bytes);
-    message->set_key(static_cast<uint32_t>(usage.key));
-  }
-}
-
-std::vector<TenantUsage> DecodeTenantUsage(const TenantUsageMessages& messages) {
-  std::vector<TenantUsage> usages;
-  for (const internal::TenantUsage& message : messages) {
-    usages.push_back({message.tenant(), message.point_count(), message.size_bytes(),
-                      static_cast<KeyState>(message.key())});
-  }
-  return usages;
-}
-
-void EncodeWriteOp(const WriteOp& op, internal::ShardCommand* out) {
-  std::visit(WriteOpEncoder{out}, op);
-}
-
-StatusOr<WriteOp> DecodeWriteOp(const internal::ShardCommand& command) {
-  switch (command.op_case()) {
-    case internal::ShardCommand::kUpsertPoints:
-      return DecodeUpsert(command.upsert_points());
-    case internal::ShardCommand::kDeletePoints: {
-      DeletePoints op;
-      VECTRON_RETURN_IF_ERROR(DecodeIds(command.delete_points(), &op.ids));
-      return WriteOp(std::move(op));
-    }
-    case internal::ShardCommand::kSetPayload: {
-      SetPayload op{{}, command.set_payload().payload()};
-      VECTRON_RETURN_IF_ERROR(DecodeIds(command.set_payload(), &op.ids));
-      if (!command.set_payload().at().empty()) {
-        VECTRON_ASSIGN_OR_RETURN(op.at, PayloadPath::Parse(command.set_payload().at()));
-      }
-      return WriteOp(std::move(op));
-    }
-    case internal::ShardCommand::kOverwritePayload: {
-      OverwritePayload op{{}, command.overwrite_payload().payload()};
-      VECTRON_RETURN_IF_ERROR(DecodeIds(command.overwrite_payload(), &op.ids));
-      return WriteOp(std::move(op));
-    }
-    case internal::ShardCommand::kDeletePayloadKeys: {
-      const internal::DeletePayloadKeys& message = command.delete_payload_keys();
-      DeletePayloadKeys op{{}, {message.keys().begin(), message.keys().end()}};
-      VECTRON_RETURN_IF_ERROR(DecodeIds(message, &op.ids));
-      for (const std::string& text : message.paths()) {
-        VECTRON_ASSIGN_OR_RETURN(PayloadPath path, PayloadPath::Parse(text));
-        op.paths.push_back(std::move(path));
-      }
-      return WriteOp(std::move(op));
-    }
-    case internal::ShardCommand::kClearPayload: {
-      ClearPayload op;
-      VECTRON_RETURN_IF_ERROR(DecodeIds(command.clear_payload(), &op.ids));
-      return WriteOp(std::move(op));
-    }
-    case internal::ShardCommand::kUpdateVectors: {
-      UpdateVectors op{{}, FilterRef::Of(command.update_vectors().condition())};
-      VECTRON_RETURN_IF_ERROR(DecodePoints(command.update_vectors(), &op.points));
-      return WriteOp(std::move(op));
-    }
-    case internal::ShardCommand::kDeleteVectors: {
-      const internal::DeleteVectors& message = command.delete_vectors();
-      DeleteVectors op{{}, {message.names().begin(), message.names().end()}};
-      VECTRON_RETURN_IF_ERROR(DecodeIds(message, &op.ids));
-      return WriteOp(std::move(op));
-    }
-    case internal::ShardCommand::kChangeIdSet:
-      return DecodeIdSetChange(command.change_id_set());
-    case internal::ShardCommand::kAtomicBatch:
-      return DecodeBatch(command.atomic_batch());
-    case internal::ShardCommand::kDeleteTenant:
-      VECTRON_RETURN_IF_ERROR(ValidateTenant(command.delete_tenant().tenant()));
-      return WriteOp(DeleteTenant{command.delete_tenant().tenant()});
-    case internal::ShardCommand::OP_NOT_SET:
-      break;
-  }
-  return InvalidArgument("unknown operation");
+VECTRON_MAP_PROTO(WriteOp, internal::ShardCommand) {
+  VECTRON_ONEOF_FIELD(upsert_points, value, UpsertPoints);
+  VECTRON_ONEOF_FIELD(delete_points, value, DeletePoints);
+  VECTRON_ONEOF_FIELD(set_payload, value, SetPayload);
+  VECTRON_ONEOF_FIELD(overwrite_payload, value, OverwritePayload);
+  VECTRON_ONEOF_FIELD(delete_payload_keys, value, DeletePayloadKeys);
+  VECTRON_ONEOF_FIELD(clear_payload, value, ClearPayload);
+  VECTRON_ONEOF_FIELD(update_vectors, value, UpdateVectors);
+  VECTRON_ONEOF_FIELD(delete_vectors, value, DeleteVectors);
+  VECTRON_ONEOF_FIELD(change_id_set, value, ChangeIdSet);
+  VECTRON_ONEOF_FIELD(delete_tenant, value, DeleteTenant);
+  VECTRON_ONEOF_FIELD(atomic_batch, value, AtomicBatch);
+  static_assert(std::variant_size_v<WriteOp> == 11, "list the new operation above");
+  io.Require(message.op_case() != internal::ShardCommand::OP_NOT_SET, "operation");
 }
 
 }  // namespace vectron

@@ -3,64 +3,47 @@
 #include <bit>
 #include <cstring>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "base/error.h"
+#include "base/proto_mapping.h"
 #include "model/collection.h"
 #include "model/data_ops.h"
 #include "vectron/internal/shard.pb.h"
 
-// The protobuf encoding of writes, used in the Raft logs of shards and in RPCs between nodes. The
-// decoders are safe for untrusted input and return INVALID_ARGUMENT if it is malformed. They check
-// only the encoding, so an untrusted write must also be checked with ValidateWrite.
+// The protobuf encoding of writes, used in the Raft logs of shards and in RPCs between nodes. See
+// base/proto_mapping.h. FromProto checks only the encoding, so an untrusted write must also be
+// checked with ValidateWrite.
 
 namespace vectron {
 
-// Encodes `op`, which must be valid, into `out`. Two details do not survive a round trip:
+// The write must be valid. Two details do not survive a round trip:
 // - NamedVector::vector_count is omitted, because it can be computed from the field's dimension.
 // - A point's default (unnamed) vector is moved before its named vectors.
-void EncodeWriteOp(const WriteOp& op, internal::ShardCommand* out);
-StatusOr<WriteOp> DecodeWriteOp(const internal::ShardCommand& command);
+VECTRON_DECLARE_PROTO(WriteOp, internal::ShardCommand);
+VECTRON_DECLARE_PROTO(PointId, internal::PointId);
+VECTRON_DECLARE_PROTO(PayloadPath, std::string);
+VECTRON_DECLARE_PROTO(FilterRef, model::Filter);
+VECTRON_DECLARE_PROTO(TenantUsage, internal::TenantUsage);
+VECTRON_DECLARE_PROTO(HashRange, internal::HashRange);
 
-// `Message` is internal::PointId or internal::Point.
-template <typename Message>
-void EncodePointId(const PointId& id, Message* out) {
-  if (id.is_number()) {
-    out->set_number(id.number());
-  } else {
-    out->set_text(id.text().data(), id.text().size());
-  }
-  if (id.has_tenant()) out->set_tenant(id.tenant().data(), id.tenant().size());
-}
-StatusOr<PointId> DecodePointId(const internal::PointId& message);
-
-using TenantUsageMessages = google::protobuf::RepeatedPtrField<internal::TenantUsage>;
-void EncodeTenantUsage(const std::vector<TenantUsage>& usages, TenantUsageMessages* out);
-std::vector<TenantUsage> DecodeTenantUsage(const TenantUsageMessages& messages);
-
-inline void EncodeRange(const HashRange& range, internal::HashRange* out) {
-  out->set_first(range.first);
-  out->set_last(range.last);
-}
 inline HashRange DecodeRange(const internal::HashRange& message) {
   return {message.first(), message.last()};
 }
 
 static_assert(std::endian::native == std::endian::little, "vectors are sent in native byte order");
 
-// Copies an array of floats or sparse vector indices to a protobuf `bytes` field.
+// An array of floats or of sparse vector indices is copied to a `bytes` field as it is.
 template <typename T>
-void EncodeArray(const std::vector<T>& numbers, std::string* out) {
-  if (numbers.empty()) return;
+void ToProto(const std::vector<T>& numbers, std::string* out) {
   out->assign(reinterpret_cast<const char*>(numbers.data()), numbers.size() * sizeof(T));
 }
 
 template <typename T>
-Status DecodeArray(std::string_view bytes, std::vector<T>* numbers) {
+Status FromProto(const std::string& bytes, OutPointer<std::vector<T>> out) {
   if (bytes.size() % sizeof(T) != 0) return InvalidArgument("invalid vector size");
-  numbers->resize(bytes.size() / sizeof(T));
-  if (!bytes.empty()) std::memcpy(numbers->data(), bytes.data(), bytes.size());
+  out.pointer->resize(bytes.size() / sizeof(T));
+  if (!bytes.empty()) std::memcpy(out.pointer->data(), bytes.data(), bytes.size());
   return OkStatus();
 }
 

@@ -25,7 +25,6 @@ using cluster::NodeInfo;
 using cluster::NodeState;
 using cluster::ReplicaState;
 using cluster::ShardReplica;
-using cluster::catalog_proto::FromProto;
 using ShardPlacements = google::protobuf::RepeatedPtrField<pb::ShardPlacement>;
 
 // Maximum number of replicas in a group. The limit includes leaving replicas, so that they cannot
@@ -128,7 +127,7 @@ StatusOr<CommandResult> Apply(const pb::InitCluster& command, Catalog* catalog) 
   std::vector<NodeInfo> nodes;
   absl::flat_hash_set<NodeId> ids;
   for (const pb::Node& message : command.initial_members()) {
-    VECTRON_ASSIGN_OR_RETURN(nodes.emplace_back(), FromProto(message));
+    VECTRON_ASSIGN_OR_RETURN(nodes.emplace_back(), FromProto<NodeInfo>(message));
     if (nodes.back().node == NodeId() || !ids.insert(nodes.back().node).second) {
       return InvalidArgument("every initial member needs a unique node id");
     }
@@ -242,8 +241,9 @@ void RemovePermanently(NodeInfo* info, Catalog* catalog) {
 
 StatusOr<CommandResult> Apply(const pb::RegisterNode& command, Catalog* catalog) {
   if (catalog->cluster_id.empty()) return NotInitialized();
-  NodeInfo info = cluster::catalog_proto::ReadNodeFields(command);
-  const cluster::StoreGeneration generation = FromProto(command.generation());
+  VECTRON_ASSIGN_OR_RETURN(NodeInfo info, FromProto<NodeInfo>(command));
+  VECTRON_ASSIGN_OR_RETURN(const auto generation,
+                           FromProto<cluster::StoreGeneration>(command.generation()));
   VECTRON_ASSIGN_OR_RETURN(const NodeInfo* existing,
                            FindRegisteredNode(info, command.cluster_id(), *catalog));
   info.node = existing == nullptr ? NodeId() : existing->node;
@@ -275,8 +275,7 @@ StatusOr<CommandResult> Apply(const pb::RegisterNode& command, Catalog* catalog)
 }
 
 StatusOr<CommandResult> Apply(const pb::SetNodeState& command, Catalog* catalog) {
-  VECTRON_ASSIGN_OR_RETURN(const NodeState state,
-                           cluster::catalog_proto::NodeStateOf(command.state()));
+  VECTRON_ASSIGN_OR_RETURN(const NodeState state, StateOf(command));
   const auto found = catalog->nodes.find(NodeId(command.node()));
   if (found == catalog->nodes.end()) {
     return InvalidArgument(fmt::format("node {} does not exist", command.node()));
@@ -387,7 +386,7 @@ StatusOr<CommandResult> Apply(const pb::CreateCollection& command, int64_t time_
                               Catalog* catalog) {
   if (catalog->cluster_id.empty()) return NotInitialized();
   VECTRON_ASSIGN_OR_RETURN(const cluster::CollectionSettings settings,
-                           FromProto(command.settings()));
+                           FromProto<cluster::CollectionSettings>(command.settings()));
   VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(settings.config));
   VECTRON_RETURN_IF_ERROR(cluster::ValidateAttributes(settings.attributes));
   if (settings.config.replication_factor == 0) return ZeroReplicationFactorError();
@@ -450,7 +449,7 @@ void AddAvailableAliases(const std::vector<std::string>& candidates, const Catal
 }
 
 StatusOr<CommandResult> Apply(const pb::PublishCollection& message, Catalog* catalog) {
-  const cluster::PublishCollection command = FromProto(message);
+  VECTRON_ASSIGN_OR_RETURN(const auto command, FromProto<cluster::PublishCollection>(message));
   VECTRON_RETURN_IF_ERROR(ValidateNewCollectionName(command.name));
   VECTRON_RETURN_IF_ERROR(cluster::ValidateAttributes(command.attributes));
   const auto existing = catalog->collections.find(command.name);
@@ -528,7 +527,7 @@ bool HasSameFields(const std::vector<VectorConfig>& a, const std::vector<VectorC
 }
 
 StatusOr<CommandResult> Apply(const pb::ChangeSettings& message, Catalog* catalog) {
-  VECTRON_ASSIGN_OR_RETURN(const cluster::ChangeSettings command, FromProto(message));
+  VECTRON_ASSIGN_OR_RETURN(const auto command, FromProto<cluster::ChangeSettings>(message));
   const auto found = catalog->collections.find(command.from.config.name);
   if (found == catalog->collections.end()) return CollectionNotFound(command.from.config.name);
   VECTRON_RETURN_IF_ERROR(CheckOnlyMutableSettingsDiffer(command.from.config, command.to.config));
@@ -747,7 +746,8 @@ bool StartResharding(const pb::BeginResharding& command, Catalog* catalog) {
     return false;
   }
   const HashRange range{first->range.first, first[std::ssize(sources) - 1].range.last};
-  const std::vector<HashRange> ranges = FromProto(command.ranges());
+  std::vector<HashRange> ranges;
+  for (const pb::HashRange& part : command.ranges()) ranges.push_back({part.first(), part.last()});
   if (!IsPartitionOf(ranges, range) || command.placements_size() != command.ranges_size() ||
       !CheckPlacements(command.placements(), info.config, *catalog).ok()) {
     return false;
@@ -812,8 +812,10 @@ StatusOr<CommandResult> Apply(const pb::UpdateReplicas& command, Catalog* catalo
   bool has_updates = false;
   for (const pb::CompletedChange& completion : command.completed())
     has_updates |= CompleteChange(completion, catalog);
-  for (const pb::Tombstone& tombstone : command.destroyed())
-    has_updates |= catalog->tombstones.erase(FromProto(tombstone)) > 0;
+  for (const pb::Tombstone& message : command.destroyed()) {
+    VECTRON_ASSIGN_OR_RETURN(const auto tombstone, FromProto<cluster::Tombstone>(message));
+    has_updates |= catalog->tombstones.erase(tombstone) > 0;
+  }
   uint64_t applied_count = 0;
   for (const pb::ReplicaChange& change : command.changes())
     applied_count += ApplyReplicaChange(change, catalog) ? 1 : 0;
@@ -910,7 +912,7 @@ void AdvanceIdCounters(Catalog* catalog) {
 }
 
 StatusOr<CommandResult> Apply(const pb::RecoverPlacement& command, Catalog* catalog) {
-  VECTRON_ASSIGN_OR_RETURN(const ShardReplica member, FromProto(command.member()));
+  VECTRON_ASSIGN_OR_RETURN(const ShardReplica member, FromProto<ShardReplica>(command.member()));
   VECTRON_ASSIGN_OR_RETURN(const Catalog newer, CatalogFromProto(command.newer()));
   for (const ShardReplica& replica : catalog->placement.replicas) {
     if (replica.replica == member.replica) return CommandResult{0, catalog->map_version};
@@ -983,7 +985,7 @@ CommandResult AbortPendingChanges(const pb::FenceVersions& fences, Catalog* cata
 }
 
 StatusOr<CommandResult> AddApiKey(const pb::ApiKey& message, Catalog* catalog) {
-  VECTRON_ASSIGN_OR_RETURN(const ApiKey key, FromProto(message));
+  VECTRON_ASSIGN_OR_RETURN(const ApiKey key, FromProto<ApiKey>(message));
   VECTRON_RETURN_IF_ERROR(ValidateApiKey(key));
   for (const auto& [name, other] : catalog->api_keys) {
     if (other == key) return CommandResult{0, catalog->map_version};
@@ -1051,7 +1053,7 @@ StatusOr<CommandResult> ApplyBody(const Command& command, Catalog* catalog) {
     case Command::COMMAND_NOT_SET:
       break;
   }
-  return cluster::catalog_proto::Malformed("command");
+  return Corruption("the catalog's command is malformed");
 }
 
 }  // namespace

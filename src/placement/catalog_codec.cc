@@ -1,15 +1,46 @@
 #include "placement/catalog_codec.h"
 
+#include <fmt/format.h>
+
 #include "base/check.h"
 #include "cluster/catalog_proto.h"
+
+namespace vectron {
+
+using NodeGeneration = std::pair<NodeId, cluster::StoreGeneration>;
+VECTRON_MAP_PROTO(NodeGeneration, internal::placement::NodeGeneration) {
+  VECTRON_FIELD(node, value.first);
+  VECTRON_FIELD(generation, value.second);
+}
+
+void MapPlacementSize(auto& io, auto& value, auto& message) {
+  VECTRON_FIELD(size, value.placement_size);
+}
+
+VECTRON_MAP_PROTO(placement::Catalog, internal::placement::Catalog) {
+  VECTRON_FIELDS(cluster_id, map_version, cluster_version, next_node, next_collection, next_shard,
+                 next_replica, placement, tombstones, generations);
+  MapPlacementSize(io, value, VECTRON_SUBMESSAGE(placement));
+  VECTRON_KEYED_FIELD(collections, value.collections, config.name);
+  VECTRON_KEYED_FIELD(nodes, value.nodes, node);
+  VECTRON_KEYED_FIELD(api_keys, value.api_keys, name);
+}
+
+}  // namespace vectron
 
 namespace vectron::placement {
 namespace {
 
-using cluster::catalog_proto::FromProto;
-using cluster::catalog_proto::Malformed;
 using cluster::catalog_proto::Serialize;
-using cluster::catalog_proto::ToProto;
+
+Status Malformed(std::string_view what) {
+  return Corruption(fmt::format("the catalog's {} is malformed", what));
+}
+
+// The catalog has been validated before it was stored, so an invalid value in it is corruption.
+Status AsCorruption(const Status& status) {
+  return Corruption(fmt::format("the catalog is malformed: {}", std::string(status.message())));
+}
 
 template <typename Message>
 StatusOr<Message> Parse(std::string_view bytes, std::string_view what) {
@@ -25,8 +56,8 @@ Status NormalizeStoredIndex(PayloadIndex* index) {
   return NormalizePayloadIndex(index).ok() ? OkStatus() : Malformed("payload index");
 }
 
-StatusOr<cluster::CollectionInfo> DecodeStoredCollection(const pb::Collection& in) {
-  VECTRON_ASSIGN_OR_RETURN(cluster::CollectionInfo info, FromProto(in));
+Status CheckStoredCollection(cluster::CollectionInfo* stored) {
+  cluster::CollectionInfo& info = *stored;
   VECTRON_RETURN_IF_ERROR(
       Annotate(ValidateCollectionConfig(info.config), "a stored collection is malformed"));
   if (info.config.replication_factor == 0) return Malformed("replication factor");
@@ -35,8 +66,7 @@ StatusOr<cluster::CollectionInfo> DecodeStoredCollection(const pb::Collection& i
   }
   std::vector<HashRange> ranges;
   for (const cluster::ShardInfo& shard : info.shards) ranges.push_back(shard.range);
-  if (!IsPartitionOf(ranges, {})) return Malformed("list of shards");
-  return info;
+  return IsPartitionOf(ranges, {}) ? OkStatus() : Malformed("list of shards");
 }
 
 Status CheckReplicaNodesExist(const std::vector<cluster::ShardReplica>& replicas,
@@ -52,18 +82,19 @@ Status CheckValues(const Command& command) {
   switch (command.command_case()) {
     case Command::kInitCluster:
       for (const pb::Node& node : command.init_cluster().initial_members())
-        VECTRON_RETURN_IF_ERROR(FromProto(node).status());
+        VECTRON_RETURN_IF_ERROR(FromProto<cluster::NodeInfo>(node).status());
       return OkStatus();
     case Command::kSetNodeState:
-      return cluster::catalog_proto::NodeStateOf(command.set_node_state().state()).status();
+      return StateOf(command.set_node_state()).status();
     case Command::kCreateCollection:
-      return FromProto(command.create_collection().settings()).status();
+      return FromProto<cluster::CollectionSettings>(command.create_collection().settings())
+          .status();
     case Command::kChangeSettings:
-      return FromProto(command.change_settings()).status();
+      return FromProto<cluster::ChangeSettings>(command.change_settings()).status();
     case Command::kSetPayloadIndex:
       return IndexChangeOf(command.set_payload_index()).status();
     case Command::kCreateApiKey:
-      return FromProto(command.create_api_key()).status();
+      return FromProto<ApiKey>(command.create_api_key()).status();
     case Command::kRaiseFences:
       return ScopesOf(command.raise_fences()).status();
     case Command::kUpdateReplicas:
@@ -71,7 +102,8 @@ Status CheckValues(const Command& command) {
         VECTRON_RETURN_IF_ERROR(StepOf(advance).status());
       return OkStatus();
     case Command::kRecoverPlacement:
-      VECTRON_RETURN_IF_ERROR(FromProto(command.recover_placement().member()).status());
+      VECTRON_RETURN_IF_ERROR(
+          FromProto<cluster::ShardReplica>(command.recover_placement().member()).status());
       return CatalogFromProto(command.recover_placement().newer()).status();
     case Command::kRegisterNode:
     case Command::kDropCollection:
@@ -99,7 +131,7 @@ StatusOr<Command> DecodeCommand(std::string_view bytes) {
   const size_t size = command.ByteSizeLong();
   command.DiscardUnknownFields();
   if (command.ByteSizeLong() != size) return Malformed("command (written by a newer version?)");
-  VECTRON_RETURN_IF_ERROR(CheckValues(command));
+  if (const Status values = CheckValues(command); !values.ok()) return AsCorruption(values);
   return command;
 }
 
@@ -109,77 +141,34 @@ StatusOr<ReshardingStep> StepOf(const pb::AdvanceResharding& advance) {
   return static_cast<ReshardingStep>(advance.step());
 }
 
+StatusOr<cluster::NodeState> StateOf(const pb::SetNodeState& change) {
+  if (change.state() == 0 || change.state() > static_cast<uint32_t>(cluster::NodeState::kRemoved))
+    return Malformed("node state");
+  return static_cast<cluster::NodeState>(change.state());
+}
+
 StatusOr<FenceScopes> ScopesOf(const pb::RaiseFences& raise) {
   FenceScopes scopes;
   for (const pb::RaiseFences::Entry& entry : raise.entries()) {
-    VECTRON_ASSIGN_OR_RETURN(scopes[entry.collection()],
-                             cluster::catalog_proto::FenceScopeOf(entry.scope()));
+    if (entry.scope() > static_cast<uint32_t>(FenceScope::kAliasesAndSettings))
+      return Malformed("fence scope");
+    scopes[entry.collection()] = static_cast<FenceScope>(entry.scope());
   }
   return scopes;
 }
 
 StatusOr<cluster::SetPayloadIndex> IndexChangeOf(const pb::SetPayloadIndex& change) {
-  VECTRON_ASSIGN_OR_RETURN(cluster::SetPayloadIndex result, FromProto(change));
+  VECTRON_ASSIGN_OR_RETURN(auto result, FromProto<cluster::SetPayloadIndex>(change));
   if (result.index.has_value()) VECTRON_RETURN_IF_ERROR(NormalizeStoredIndex(&*result.index));
   return result;
 }
 
-void CatalogToProto(const Catalog& catalog, pb::Catalog* out) {
-  out->set_cluster_id(catalog.cluster_id);
-  out->set_map_version(catalog.map_version);
-  out->set_cluster_version(catalog.cluster_version);
-  out->set_next_node(catalog.next_node.value());
-  out->set_next_collection(catalog.next_collection.value());
-  out->set_next_shard(catalog.next_shard.value());
-  out->set_next_replica(catalog.next_replica.value());
-  for (const auto& [name, info] : catalog.collections) ToProto(info, out->add_collections());
-  for (const auto& [node, info] : catalog.nodes) ToProto(info, out->add_nodes());
-  ToProto(catalog.placement, out->mutable_placement());
-  out->mutable_placement()->set_size(catalog.placement_size);
-  for (const cluster::Tombstone& tombstone : catalog.tombstones) {
-    ToProto(tombstone, out->add_tombstones());
-  }
-  for (const auto& [node, generation] : catalog.generations) {
-    pb::NodeGeneration* entry = out->add_generations();
-    entry->set_node(node.value());
-    ToProto(generation, entry->mutable_generation());
-  }
-  for (const auto& [name, key] : catalog.api_keys) ToProto(key, out->add_api_keys());
-}
-
 StatusOr<Catalog> CatalogFromProto(const pb::Catalog& in) {
   Catalog catalog;
-  catalog.cluster_id = in.cluster_id();
-  catalog.map_version = in.map_version();
-  catalog.cluster_version = in.cluster_version();
-  catalog.next_node = NodeId(in.next_node());
-  catalog.next_collection = CollectionId(in.next_collection());
-  catalog.next_shard = ShardId(in.next_shard());
-  catalog.next_replica = ReplicaId(in.next_replica());
-  for (const pb::Collection& collection : in.collections()) {
-    VECTRON_ASSIGN_OR_RETURN(cluster::CollectionInfo info, DecodeStoredCollection(collection));
-    std::string name = info.config.name;
-    if (!catalog.collections.emplace(std::move(name), std::move(info)).second) {
-      return Malformed("list of collections");
-    }
-  }
-  for (const pb::Node& node : in.nodes()) {
-    VECTRON_ASSIGN_OR_RETURN(cluster::NodeInfo info, FromProto(node));
-    catalog.nodes.emplace(info.node, std::move(info));
-  }
-  VECTRON_ASSIGN_OR_RETURN(catalog.placement, FromProto(in.placement()));
-  catalog.placement_size = in.placement().size();
-  for (const pb::Tombstone& tombstone : in.tombstones()) {
-    catalog.tombstones.insert(FromProto(tombstone));
-  }
-  for (const pb::NodeGeneration& entry : in.generations()) {
-    catalog.generations[NodeId(entry.node())] = FromProto(entry.generation());
-  }
-  for (const pb::ApiKey& key : in.api_keys()) {
-    VECTRON_ASSIGN_OR_RETURN(catalog.api_keys[key.name()], FromProto(key));
-  }
+  if (const Status read = FromProto(in, &catalog); !read.ok()) return AsCorruption(read);
   VECTRON_RETURN_IF_ERROR(CheckReplicaNodesExist(catalog.placement.replicas, catalog));
-  for (const auto& [name, info] : catalog.collections) {
+  for (auto& [name, info] : catalog.collections) {
+    VECTRON_RETURN_IF_ERROR(CheckStoredCollection(&info));
     for (const cluster::ShardInfo* shard : info.AllShards()) {
       VECTRON_RETURN_IF_ERROR(CheckReplicaNodesExist(shard->Copies(), catalog));
     }
@@ -202,7 +191,7 @@ StatusOr<CommandResult> DecodeResult(std::string_view bytes) {
 std::string EncodeCheckpoint(const CheckpointState& state) {
   pb::Checkpoint out;
   out.set_applied_index(state.applied.value());
-  CatalogToProto(state.catalog, out.mutable_catalog());
+  ToProto(state.catalog, out.mutable_catalog());
   for (const consensus::SessionChange& change : state.sessions) {
     VECTRON_CHECK(change.value.has_value());
     pb::SessionEntry* entry = out.add_sessions();

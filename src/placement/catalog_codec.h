@@ -6,8 +6,14 @@
 
 #include "base/error.h"
 #include "base/ids.h"
+#include "base/proto_mapping.h"
 #include "consensus/session_table.h"
 #include "placement/catalog.h"
+
+namespace vectron {
+// Read a stored catalog with CatalogFromProto, which also checks its invariants.
+VECTRON_DECLARE_PROTO(placement::Catalog, internal::placement::Catalog);
+}  // namespace vectron
 
 namespace vectron::placement {
 
@@ -22,10 +28,10 @@ StatusOr<Command> DecodeCommand(std::string_view bytes);
 
 // These convert parts of a command. They fail only if DecodeCommand would.
 StatusOr<ReshardingStep> StepOf(const pb::AdvanceResharding& advance);
+StatusOr<cluster::NodeState> StateOf(const pb::SetNodeState& change);
 StatusOr<FenceScopes> ScopesOf(const pb::RaiseFences& raise);
 StatusOr<cluster::SetPayloadIndex> IndexChangeOf(const pb::SetPayloadIndex& change);
 
-void CatalogToProto(const Catalog& catalog, pb::Catalog* out);
 StatusOr<Catalog> CatalogFromProto(const pb::Catalog& in);
 
 std::string EncodeResult(const CommandResult& result);

@@ -50,7 +50,7 @@ Command RandomUpdate(const Catalog& catalog, Random* random) {
   }
   if (random->Below(2) == 0) *update.add_changes() = change;
   for (const cluster::Tombstone& tombstone : catalog.tombstones) {
-    if (random->Below(3) == 0) cluster::catalog_proto::ToProto(tombstone, update.add_destroyed());
+    if (random->Below(3) == 0) ToProto(tombstone, update.add_destroyed());
   }
   return commands::UpdateReplicas(update);
 }

@@ -405,7 +405,7 @@ class ReplicaChangeTest : public ::testing::Test {
   }
   void ReportDestroyed(const cluster::Tombstone& tombstone) {
     pb::UpdateReplicas update;
-    cluster::catalog_proto::ToProto(tombstone, update.add_destroyed());
+    ToProto(tombstone, update.add_destroyed());
     ApplyOk(commands::UpdateReplicas(update), &catalog_);
   }
 

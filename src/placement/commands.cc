@@ -8,8 +8,6 @@
 namespace vectron::placement::commands {
 namespace {
 
-using cluster::catalog_proto::ToProto;
-
 template <typename Id>
 void AddIds(const std::vector<Id>& ids, google::protobuf::RepeatedField<uint64_t>* out) {
   for (const Id id : ids) out->Add(id.value());
@@ -38,7 +36,7 @@ Command InitCluster(const std::string& cluster_id, const std::vector<cluster::No
 Command RegisterNode(const cluster::RegisterRequest& request) {
   Command command;
   pb::RegisterNode* body = command.mutable_register_node();
-  cluster::catalog_proto::WriteNodeFields(request.Node(), body);
+  ToProto(request.Node(), body);
   body->set_cluster_id(request.cluster_id);
   if (request.generation.number > 0) ToProto(request.generation, body->mutable_generation());
   return command;
@@ -173,7 +171,7 @@ pb::BeginResharding BeginResharding(const cluster::CollectionInfo& collection,
   begin.set_fence_version(collection.fence_version());
   begin.set_requested_shard_count(collection.requested_shard_count);
   AddIds(sources, begin.mutable_sources());
-  ToProto(ranges, begin.mutable_ranges());
+  for (const HashRange& range : ranges) ToProto(range, begin.add_ranges());
   for (const auto& nodes : placements) AddIds(nodes, begin.add_placements()->mutable_nodes());
   begin.set_start_index(start_index.value());
   return begin;
@@ -209,7 +207,7 @@ Command RecoverPlacement(const cluster::ShardReplica& member, const std::vector<
   pb::RecoverPlacement* body = command.mutable_recover_placement();
   ToProto(member, body->mutable_member());
   AddIds(lost_nodes, body->mutable_lost_nodes());
-  if (newer_map != nullptr) CatalogToProto(CatalogFromMap(*newer_map), body->mutable_newer());
+  if (newer_map != nullptr) ToProto(CatalogFromMap(*newer_map), body->mutable_newer());
   return command;
 }
 

@@ -69,7 +69,7 @@ class Planner {
 
   Plan Run() {
     for (const cluster::Tombstone& tombstone : view_.destroyed())
-      cluster::catalog_proto::ToProto(tombstone, plan_.update.add_destroyed());
+      ToProto(tombstone, plan_.update.add_destroyed());
     for (const Group& group : view_.groups()) {
       if (group.is_changing()) AdvanceChange(group);
     }

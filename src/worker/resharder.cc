@@ -48,7 +48,7 @@ google::protobuf::RepeatedPtrField<Handover::Target> TargetsOf(
     if (!shard.range.Overlaps(range)) continue;
     Handover::Target* target = targets.Add();
     target->set_shard(shard.id.value());
-    EncodeRange(shard.range, target->mutable_range());
+    ToProto(shard.range, target->mutable_range());
     for (const cluster::ShardReplica& replica : shard.replicas)
       target->add_nodes(replica.node.value());
     target->set_source_count(static_cast<uint32_t>(
@@ -189,7 +189,7 @@ void Resharder::Send(const HostedShard& hosted, const Handover::Target& target, 
   internal::FeedBatch batch;
   batch.set_source(hosted.info.id.value());
   batch.set_source_count(target.source_count());
-  EncodeRange(range, batch.mutable_range());
+  ToProto(range, batch.mutable_range());
   if (feed->cursor.has_value() && feed->cursor->phase() != FeedCursor::ENDED) {
     *batch.mutable_from() = *feed->cursor;
     Status read = shard::ReadFeedBatch(*hosted.shard, range, &batch);

@@ -10,32 +10,15 @@
 #include <string_view>
 
 #include "base/error.h"
+#include "base/proto_mapping.h"
 
-// Serialization of the requests and responses that nodes exchange (proto/vectron/peer).
+// Serialization of the requests and responses that nodes exchange (proto/vectron/peer). A struct is
+// serializable once it has a VECTRON_DECLARE_PROTO.
 
 namespace vectron::cluster {
 
 // The request type of a method without arguments.
 using EmptyRequest = google::protobuf::Empty;
-
-// Maps a request or response struct to its protobuf message. To make a struct T serializable,
-// specialize this with `using Type = peer::Message;` and declare these functions in this namespace:
-//
-//   void ToProto(const T& value, peer::Message* out);
-//   Status FromProto(const peer::Message& message, T* out);
-//
-// `out` is default-constructed. FromProto must treat the message as untrusted input.
-template <typename T>
-struct ProtoOf;
-
-// Declares ToProto, FromProto and the ProtoOf specialization for T.
-#define VECTRON_DECLARE_PROTO(T, Message)           \
-  void ToProto(const T& value, Message* out);       \
-  Status FromProto(const Message& message, T* out); \
-  template <>                                       \
-  struct ProtoOf<T> {                               \
-    using Type = Message;                           \
-  }
 
 // The limit on the memory that one message may take after decoding.
 inline constexpr size_t kDecodedBytesMax = size_t{1} << 30;
@@ -60,14 +43,6 @@ class ScratchMessage {
   alignas(16) char first_block_[4096];
   google::protobuf::Arena arena_;
   Message* const message_;
-};
-
-// Wraps the `out` argument of ToProto or FromProto. The wrapper makes argument-dependent lookup
-// search this namespace, even if the converted type is declared in another namespace.
-template <typename T>
-struct OutPointer {
-  T* pointer;
-  operator T*() const { return pointer; }  // NOLINT(google-explicit-constructor)
 };
 
 // Serializes a request or response. The caller must include the header that declares ProtoOf<T>.

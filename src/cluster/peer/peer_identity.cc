@@ -18,31 +18,25 @@ struct IdentityService::HandshakeMessage {
   net::Resolver::HostIps known_hosts;
 };
 
-VECTRON_DECLARE_PROTO(IdentityService::HandshakeMessage, peer::HandshakeMessage);
+}  // namespace vectron::cluster
 
-void ToProto(const IdentityService::HandshakeMessage& value, peer::HandshakeMessage* out) {
-  out->set_cluster_id(value.sender.cluster_id);
-  out->set_store(value.sender.store.value());
-  out->set_address(value.sender.address);
-  catalog_proto::ToProto(value.sender.versions, out->mutable_versions());
-  out->set_ip(value.ip);
-  for (const auto& [name, ip] : value.known_hosts) {
-    peer::HandshakeMessage::Host* host = out->add_known_hosts();
-    host->set_name(name);
-    host->set_ip(ip);
-  }
+namespace vectron {
+
+using KnownHost = std::pair<std::string, std::string>;
+VECTRON_MAP_PROTO(KnownHost, peer::HandshakeMessage::Host) {
+  VECTRON_FIELD(name, value.first);
+  VECTRON_FIELD(ip, value.second);
 }
 
-Status FromProto(const peer::HandshakeMessage& message, IdentityService::HandshakeMessage* out) {
-  out->sender = {message.cluster_id(), StoreId(message.store()), message.address(),
-                 catalog_proto::FromProto(message.versions())};
-  out->ip = message.ip();
-  for (const peer::HandshakeMessage::Host& host : message.known_hosts()) {
-    out->known_hosts.emplace_back(host.name(), host.ip());
-  }
-  return OkStatus();
+VECTRON_DECLARE_PROTO(cluster::IdentityService::HandshakeMessage, peer::HandshakeMessage);
+VECTRON_MAP_PROTO(cluster::IdentityService::HandshakeMessage, peer::HandshakeMessage) {
+  VECTRON_FIELDS_OF(value.sender, cluster_id, store, address, versions);
+  VECTRON_FIELDS(ip, known_hosts);
 }
 
+}  // namespace vectron
+
+namespace vectron::cluster {
 namespace {
 
 bool AreInDifferentClusters(const PeerIdentity& a, const PeerIdentity& b) {

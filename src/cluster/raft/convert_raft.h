@@ -7,10 +7,10 @@
 
 // Conversions for vectron/peer/raft.proto. See peer/convert.h.
 
-namespace vectron::cluster {
+namespace vectron {
 
-VECTRON_DECLARE_PROTO(StreamHello, peer::StreamHello);
-VECTRON_DECLARE_PROTO(MessageFrame, peer::MessageFrame);
-VECTRON_DECLARE_PROTO(SnapshotHeader, peer::SnapshotHeader);
+VECTRON_DECLARE_PROTO(cluster::StreamHello, peer::StreamHello);
+VECTRON_DECLARE_PROTO(cluster::MessageFrame, peer::MessageFrame);
+VECTRON_DECLARE_PROTO(cluster::SnapshotHeader, peer::SnapshotHeader);
 
-}  // namespace vectron::cluster
+}  // namespace vectron

@@ -75,7 +75,7 @@ void ChangeRecorder::RecordIdSet(LogIndex index, const ChangeIdSet& op) {
   if (state_.feed_start() == 0) return;
   Change change;
   if (op.kind == ChangeIdSet::Kind::kAdd || op.kind == ChangeIdSet::Kind::kRemove) {
-    EncodeWriteOp(op, change.mutable_set_ids());
+    ToProto(op, change.mutable_set_ids());
   } else {
     change.set_id_set(op.name);
   }

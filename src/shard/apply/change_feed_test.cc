@@ -53,7 +53,7 @@ class ChangeFeedTest : public ShardFixture {
     FeedBatch batch;
     batch.set_source(source.applied().descriptor->range.first);
     batch.set_source_count(source_count);
-    EncodeRange(range, batch.mutable_range());
+    ToProto(range, batch.mutable_range());
     *batch.mutable_from() = FeedProgressOf(target.applied().resharding, batch.source())->cursor();
     if (batch.from().phase() == FeedCursor::ENDED) return "";
     EXPECT_TRUE(ReadFeedBatch(source, range, &batch).ok());

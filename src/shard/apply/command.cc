@@ -11,6 +11,21 @@
 #include "model/write_codec.h"
 #include "vectron/internal/shard.pb.h"
 
+namespace vectron {
+
+// The descriptor is left to the callers.
+VECTRON_MAP_PROTO(shard::CommandHeader, internal::ShardCommand) {
+  VECTRON_FIELDS(payload_bytes_max, change_bytes_max, scan_bytes_max, range_version, max_mod_index,
+                 time_s, quotas);
+  VECTRON_FIELD(catalog_version, value.catalog.version);
+  VECTRON_FIELD(via_alias, value.catalog.via_alias);
+  VECTRON_ENUM_FIELD(counts_exact_usage, value.usage_rule, shard::UsageRule::kEstimate,
+                     shard::UsageRule::kExact);
+  if (message.has_range() || value.range != HashRange{}) VECTRON_FIELD(range, value.range);
+}
+
+}  // namespace vectron
+
 namespace vectron::shard {
 namespace {
 
@@ -37,7 +52,7 @@ pb::ShardCommand CommandWith(const ShardDescriptor& descriptor) {
 
 Status DecodeFeed(pb::FeedBatch* batch, Command* command) {
   for (const pb::ShardCommand& write : batch->writes()) {
-    StatusOr<WriteOp> op = DecodeWriteOp(write);
+    StatusOr<WriteOp> op = FromProto<WriteOp>(write);
     if (!op.ok()) return Malformed(std::string(op.status().message()));
     if (std::holds_alternative<AtomicBatch>(*op) || std::holds_alternative<DeleteTenant>(*op)) {
       return Malformed("a feed cannot have this operation");
@@ -57,19 +72,9 @@ Status DecodeFeed(pb::FeedBatch* batch, Command* command) {
 std::string EncodeCommand(const WriteOp& op, const CommandHeader& header) {
   google::protobuf::Arena arena;
   auto* command = google::protobuf::Arena::CreateMessage<pb::ShardCommand>(&arena);
-  EncodeWriteOp(op, command);
+  ToProto(op, command);
   command->set_format(kCommandFormat);
-  command->set_payload_bytes_max(header.payload_bytes_max);
-  command->set_change_bytes_max(header.change_bytes_max);
-  command->set_scan_bytes_max(header.scan_bytes_max);
-  command->set_range_version(header.range_version);
-  command->set_catalog_version(header.catalog.version);
-  command->set_via_alias(header.catalog.via_alias);
-  command->set_max_mod_index(header.max_mod_index);
-  command->set_time_s(header.time_s);
-  command->set_counts_exact_usage(header.usage_rule == UsageRule::kExact);
-  EncodeTenantUsage(header.quotas, command->mutable_quotas());
-  if (header.range != HashRange{}) EncodeRange(header.range, command->mutable_range());
+  ToProto(header, command);
   if (header.descriptor != nullptr) {
     EncodeDescriptor(*header.descriptor, command->mutable_shard_descriptor());
   }
@@ -127,21 +132,13 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   if (!message->GetReflection()->GetUnknownFields(*message).empty())
     return Malformed("unknown field");
   if (message->op_case() != pb::ShardCommand::OP_NOT_SET || !message->has_shard_descriptor()) {
-    StatusOr<WriteOp> op = DecodeWriteOp(*message);
+    StatusOr<WriteOp> op = FromProto<WriteOp>(*message);
     if (!op.ok()) return Malformed(std::string(op.status().message()));
     decoded.op = *std::move(op);
   }
   CommandHeader& header = decoded.header;
-  header.payload_bytes_max = message->payload_bytes_max();
-  header.change_bytes_max = message->change_bytes_max();
-  header.scan_bytes_max = message->scan_bytes_max();
-  header.range_version = message->range_version();
-  header.max_mod_index = message->max_mod_index();
-  header.time_s = message->time_s();
-  if (message->counts_exact_usage()) header.usage_rule = UsageRule::kExact;
-  header.quotas = DecodeTenantUsage(message->quotas());
-  header.catalog = {message->catalog_version(), message->via_alias()};
-  if (message->has_range()) header.range = DecodeRange(message->range());
+  if (const Status read = FromProto(*message, &header); !read.ok())
+    return Malformed(std::string(read.message()));
   if (message->has_handover()) decoded.handover = message->handover();
   if (message->has_feed()) VECTRON_RETURN_IF_ERROR(DecodeFeed(message->mutable_feed(), &decoded));
   if (message->has_fence()) {

@@ -21,7 +21,7 @@ StatusOr<WriteOutcome> WriteOutcome::Decode(std::string_view bytes) {
 void WriteOutcome::Add(const HashRange& range, uint64_t item_count,
                        const consensus::ApplyResult& result) {
   Part* part = message_.add_parts();
-  EncodeRange(range, part->mutable_range());
+  ToProto(range, part->mutable_range());
   part->set_item_count(item_count);
   part->set_result(consensus::EncodeApplyResult(result));
 }
@@ -32,7 +32,7 @@ WriteOutcome WriteOutcome::Within(const HashRange& range) const {
     if (!DecodeRange(part.range()).Overlaps(range)) continue;
     Part* copy = within.message_.add_parts();
     *copy = part;
-    EncodeRange(DecodeRange(part.range()).Intersection(range), copy->mutable_range());
+    ToProto(DecodeRange(part.range()).Intersection(range), copy->mutable_range());
   }
   return within;
 }

@@ -57,8 +57,8 @@ class BatchReader {
     }
     if (cursor_.phase() == FeedCursor::SESSIONS) VECTRON_RETURN_IF_ERROR(ReadSessions());
 
-    if (!upsert_.points.empty()) EncodeWriteOp(std::move(upsert_), batch_.add_writes());
-    if (!delete_.ids.empty()) EncodeWriteOp(std::move(delete_), batch_.add_writes());
+    if (!upsert_.points.empty()) ToProto(std::move(upsert_), batch_.add_writes());
+    if (!delete_.ids.empty()) ToProto(std::move(delete_), batch_.add_writes());
     if (cursor_.SerializeAsString() != batch_.from().SerializeAsString())
       *batch_.mutable_to() = cursor_;
     return OkStatus();
@@ -140,9 +140,9 @@ class BatchReader {
   }
 
   Status ReadIdSetChange(const Change& change) {
-    VECTRON_ASSIGN_OR_RETURN(WriteOp op, DecodeWriteOp(change.set_ids()));
+    VECTRON_ASSIGN_OR_RETURN(WriteOp op, FromProto<WriteOp>(change.set_ids()));
     std::erase_if(std::get<ChangeIdSet>(op).ids, [&](const PointId& id) { return !IsInRange(id); });
-    EncodeWriteOp(op, batch_.add_writes());
+    ToProto(op, batch_.add_writes());
     cursor_.set_change(cursor_.change() + 1);
     return OkStatus();
   }
@@ -172,7 +172,7 @@ class BatchReader {
     } else {
       page.kind = ChangeIdSet::Kind::kDelete;
     }
-    EncodeWriteOp(std::move(page), batch_.add_writes());
+    ToProto(std::move(page), batch_.add_writes());
     if (cursor_.key().empty()) cursor_.set_change(cursor_.change() + 1);
     return OkStatus();
   }
