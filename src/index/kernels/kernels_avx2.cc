@@ -2,24 +2,10 @@
 
 #include <immintrin.h>
 
-#include "index/kernels/kernels.h"
+#include "index/kernels/kernels_common_inl.h"
 
 namespace vectron::index {
 namespace {
-
-// Four rows starting at `first`. The last row is repeated if the batch ends early.
-struct FourRows {
-  const std::byte* row[4];
-
-  FourRows(const std::byte* const* rows, size_t first, size_t count) {
-    for (size_t i = 0; i < 4; ++i) row[i] = rows[first + i < count ? first + i : count - 1];
-  }
-};
-
-template <typename T>
-inline void CopyOut(const T* four, size_t first, size_t count, T* out) {
-  for (size_t i = 0; i < 4 && first + i < count; ++i) out[first + i] = four[i];
-}
 
 inline __m128i HorizontalSums(const __m256i* a) {
   const __m256i low = _mm256_hadd_epi32(a[0], a[1]);
@@ -42,8 +28,6 @@ inline __m256i LoadCodes(const std::byte* row, size_t d) {
 inline __m256i Load(const int16_t* values, size_t d) {
   return _mm256_loadu_si256(reinterpret_cast<const __m256i*>(values + d));
 }
-
-enum class CodeMetric { kL2, kL2Weighted, kDot, kL1Weighted };
 
 // Returns the partial sums for 16 components.
 template <CodeMetric kMetric>
@@ -90,27 +74,6 @@ inline void CodeSums(const int16_t* query, const int16_t* weights, const std::by
   }
 }
 
-void L2Codes(const int16_t* query, const std::byte* const* rows, size_t count, size_t padded,
-             uint32_t* sums) {
-  CodeSums<CodeMetric::kL2>(query, nullptr, rows, count, padded, sums);
-}
-
-void L2WeightedCodes(const int16_t* query, const int16_t* weights, const std::byte* const* rows,
-                     size_t count, size_t padded, uint32_t* sums) {
-  CodeSums<CodeMetric::kL2Weighted>(query, weights, rows, count, padded, sums);
-}
-
-void DotCodes(const int16_t* query, const std::byte* const* rows, size_t count, size_t padded,
-              int32_t* sums) {
-  CodeSums<CodeMetric::kDot>(query, nullptr, rows, count, padded,
-                             reinterpret_cast<uint32_t*>(sums));
-}
-
-void L1WeightedCodes(const int16_t* query, const int16_t* weights, const std::byte* const* rows,
-                     size_t count, size_t padded, uint32_t* sums) {
-  CodeSums<CodeMetric::kL1Weighted>(query, weights, rows, count, padded, sums);
-}
-
 // The SAD (sum of absolute differences) instruction gives one 64-bit sum per 8 bytes. The sums fit
 // in 32 bits, so they are accumulated with 32-bit additions.
 void L1Codes(const uint8_t* query, const std::byte* const* rows, size_t count, size_t padded,
@@ -139,8 +102,6 @@ inline __m256 LoadFloats(const float* values, size_t d, size_t dimension) {
       _mm256_cmpgt_epi32(_mm256_set1_epi32(static_cast<int>(dimension - d)), lane_indexes);
   return _mm256_maskload_ps(values + d, mask);
 }
-
-enum class FloatMetric { kL2, kL1, kDot, kDotNorm };
 
 template <FloatMetric kMetric>
 inline void FloatSums(const float* query, const std::byte* const* rows, size_t count,
@@ -175,26 +136,6 @@ inline void FloatSums(const float* query, const std::byte* const* rows, size_t c
       CopyOut(out, first, count, squares);
     }
   }
-}
-
-void L2Floats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
-              float* distances) {
-  FloatSums<FloatMetric::kL2>(query, rows, count, dimension, distances, nullptr);
-}
-
-void L1Floats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
-              float* distances) {
-  FloatSums<FloatMetric::kL1>(query, rows, count, dimension, distances, nullptr);
-}
-
-void DotFloats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
-               float* products) {
-  FloatSums<FloatMetric::kDot>(query, rows, count, dimension, products, nullptr);
-}
-
-void DotNormFloats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
-                   float* products, float* squares) {
-  FloatSums<FloatMetric::kDotNorm>(query, rows, count, dimension, products, squares);
 }
 
 size_t Encode(const float* vector, const float* low, const float* inverse_step, size_t dimension,
@@ -364,23 +305,6 @@ void DotPanelsAvx2(const int16_t* rows, size_t row_count, const int16_t* panels,
   }
 }
 
-constexpr Kernels kAvx2Kernels = {
-    .name = "avx2",
-    .l2_codes = L2Codes,
-    .l2_weighted_codes = L2WeightedCodes,
-    .dot_codes = DotCodes,
-    .l1_codes = L1Codes,
-    .l1_weighted_codes = L1WeightedCodes,
-    .dot_packed = DotPackedAvx2,
-    .dot_panels = DotPanelsAvx2,
-    .sum_nibbles = SumNibbles,
-    .l2_floats = L2Floats,
-    .l1_floats = L1Floats,
-    .dot_floats = DotFloats,
-    .dot_norm_floats = DotNormFloats,
-    .encode = Encode,
-    .sum_scaled_query = SumScaledQuery,
-    .quantize_scaled_query = QuantizeScaledQuery,
-};
+constexpr Kernels kAvx2Kernels = MakeKernels("avx2", DotPackedAvx2, DotPanelsAvx2);
 
 }  // namespace vectron::index

@@ -8,15 +8,6 @@
 namespace vectron::index {
 namespace {
 
-// Four rows starting at `first`. The last row is repeated if the batch ends early.
-struct FourRows {
-  const std::byte* row[4];
-
-  FourRows(const std::byte* const* rows, size_t first, size_t count) {
-    for (size_t i = 0; i < 4; ++i) row[i] = rows[first + i < count ? first + i : count - 1];
-  }
-};
-
 inline __mmask8 TailMask4(size_t first, size_t count) {
   return static_cast<__mmask8>(count - first >= 4 ? 15 : (1 << (count - first)) - 1);
 }
@@ -51,8 +42,6 @@ inline __m512i LoadCodes(const std::byte* row, size_t d) {
   return _mm512_cvtepu8_epi16(_mm256_loadu_si256(reinterpret_cast<const __m256i*>(row + d)));
 }
 
-enum class CodeMetric { kL2, kL2Weighted, kDot, kL1Weighted };
-
 template <CodeMetric kMetric>
 inline void CodeSums(const int16_t* query, const int16_t* weights, const std::byte* const* rows,
                      size_t count, size_t padded, uint32_t* sums) {
@@ -80,27 +69,6 @@ inline void CodeSums(const int16_t* query, const int16_t* weights, const std::by
   }
 }
 
-void L2Codes(const int16_t* query, const std::byte* const* rows, size_t count, size_t padded,
-             uint32_t* sums) {
-  CodeSums<CodeMetric::kL2>(query, nullptr, rows, count, padded, sums);
-}
-
-void L2WeightedCodes(const int16_t* query, const int16_t* weights, const std::byte* const* rows,
-                     size_t count, size_t padded, uint32_t* sums) {
-  CodeSums<CodeMetric::kL2Weighted>(query, weights, rows, count, padded, sums);
-}
-
-void DotCodes(const int16_t* query, const std::byte* const* rows, size_t count, size_t padded,
-              int32_t* sums) {
-  CodeSums<CodeMetric::kDot>(query, nullptr, rows, count, padded,
-                             reinterpret_cast<uint32_t*>(sums));
-}
-
-void L1WeightedCodes(const int16_t* query, const int16_t* weights, const std::byte* const* rows,
-                     size_t count, size_t padded, uint32_t* sums) {
-  CodeSums<CodeMetric::kL1Weighted>(query, weights, rows, count, padded, sums);
-}
-
 // The SAD (sum of absolute differences) instruction gives one 64-bit sum per 8 bytes. The sums fit
 // in 32 bits, so they are accumulated with 32-bit additions.
 void L1Codes(const uint8_t* query, const std::byte* const* rows, size_t count, size_t padded,
@@ -119,8 +87,6 @@ void L1Codes(const uint8_t* query, const std::byte* const* rows, size_t count, s
     _mm_mask_storeu_epi32(sums + first, TailMask4(first, count), HorizontalSums(sum));
   }
 }
-
-enum class FloatMetric { kL2, kL1, kDot, kDotNorm };
 
 template <FloatMetric kMetric>
 inline void FloatSums(const float* query, const std::byte* const* rows, size_t count,
@@ -155,26 +121,6 @@ inline void FloatSums(const float* query, const std::byte* const* rows, size_t c
       _mm_mask_storeu_ps(squares + first, mask, HorizontalSums(square));
     }
   }
-}
-
-void L2Floats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
-              float* distances) {
-  FloatSums<FloatMetric::kL2>(query, rows, count, dimension, distances, nullptr);
-}
-
-void L1Floats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
-              float* distances) {
-  FloatSums<FloatMetric::kL1>(query, rows, count, dimension, distances, nullptr);
-}
-
-void DotFloats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
-               float* products) {
-  FloatSums<FloatMetric::kDot>(query, rows, count, dimension, products, nullptr);
-}
-
-void DotNormFloats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
-                   float* products, float* squares) {
-  FloatSums<FloatMetric::kDotNorm>(query, rows, count, dimension, products, squares);
 }
 
 size_t Encode(const float* vector, const float* low, const float* inverse_step, size_t dimension,

@@ -3,7 +3,7 @@
 
 #include <immintrin.h>
 
-#include "index/kernels/kernels.h"
+#include "index/kernels/kernels_common_inl.h"
 
 namespace vectron::index {
 namespace {
@@ -19,23 +19,6 @@ inline __m512i MultiplyAdd(__m512i sum, __m512i a, __m512i b) {
 
 namespace vectron::index {
 
-constexpr Kernels kAvx512VnniKernels = {
-    .name = "avx512vnni",
-    .l2_codes = L2Codes,
-    .l2_weighted_codes = L2WeightedCodes,
-    .dot_codes = DotCodes,
-    .l1_codes = L1Codes,
-    .l1_weighted_codes = L1WeightedCodes,
-    .dot_packed = DotPackedAvx2,
-    .dot_panels = DotPanelsAvx2,
-    .sum_nibbles = SumNibbles,
-    .l2_floats = L2Floats,
-    .l1_floats = L1Floats,
-    .dot_floats = DotFloats,
-    .dot_norm_floats = DotNormFloats,
-    .encode = Encode,
-    .sum_scaled_query = SumScaledQuery,
-    .quantize_scaled_query = QuantizeScaledQuery,
-};
+constexpr Kernels kAvx512VnniKernels = MakeKernels("avx512vnni", DotPackedAvx2, DotPanelsAvx2);
 
 }  // namespace vectron::index

@@ -2,7 +2,7 @@
 
 #include <arm_neon.h>
 
-#include "index/kernels/kernels.h"
+#include "index/kernels/kernels_common_inl.h"
 
 namespace vectron::index {
 namespace {
@@ -25,23 +25,6 @@ inline uint32x4_t AddSum(uint32x4_t sum, uint8x16_t a) { return vpadalq_u16(sum,
 
 namespace vectron::index {
 
-constexpr Kernels kNeonKernels = {
-    .name = "neon",
-    .l2_codes = L2Codes,
-    .l2_weighted_codes = L2WeightedCodes,
-    .dot_codes = DotCodes,
-    .l1_codes = L1Codes,
-    .l1_weighted_codes = L1WeightedCodes,
-    .dot_packed = DotPackedPortable,
-    .dot_panels = DotPanels,
-    .sum_nibbles = SumNibbles,
-    .l2_floats = L2Floats,
-    .l1_floats = L1Floats,
-    .dot_floats = DotFloats,
-    .dot_norm_floats = DotNormFloats,
-    .encode = Encode,
-    .sum_scaled_query = SumScaledQuery,
-    .quantize_scaled_query = QuantizeScaledQuery,
-};
+constexpr Kernels kNeonKernels = MakeKernels("neon", DotPackedPortable, DotPanels);
 
 }  // namespace vectron::index

@@ -3,7 +3,7 @@
 
 #include <arm_neon.h>
 
-#include "index/kernels/kernels.h"
+#include "index/kernels/kernels_common_inl.h"
 
 namespace vectron::index {
 namespace {
@@ -21,23 +21,6 @@ inline uint32x4_t AddSum(uint32x4_t sum, uint8x16_t a) { return vdotq_u32(sum, a
 
 namespace vectron::index {
 
-constexpr Kernels kNeonDotprodKernels = {
-    .name = "neondotprod",
-    .l2_codes = L2Codes,
-    .l2_weighted_codes = L2WeightedCodes,
-    .dot_codes = DotCodes,
-    .l1_codes = L1Codes,
-    .l1_weighted_codes = L1WeightedCodes,
-    .dot_packed = DotPackedPortable,
-    .dot_panels = DotPanels,
-    .sum_nibbles = SumNibbles,
-    .l2_floats = L2Floats,
-    .l1_floats = L1Floats,
-    .dot_floats = DotFloats,
-    .dot_norm_floats = DotNormFloats,
-    .encode = Encode,
-    .sum_scaled_query = SumScaledQuery,
-    .quantize_scaled_query = QuantizeScaledQuery,
-};
+constexpr Kernels kNeonDotprodKernels = MakeKernels("neondotprod", DotPackedPortable, DotPanels);
 
 }  // namespace vectron::index

@@ -11,20 +11,6 @@
 namespace vectron::index {
 namespace {
 
-// Four rows starting at `first`. The last row is repeated if the batch ends early.
-struct FourRows {
-  const std::byte* row[4];
-
-  FourRows(const std::byte* const* rows, size_t first, size_t count) {
-    for (size_t i = 0; i < 4; ++i) row[i] = rows[first + i < count ? first + i : count - 1];
-  }
-};
-
-template <typename T>
-inline void CopyOut(const T* four, size_t first, size_t count, T* out) {
-  for (size_t i = 0; i < 4 && first + i < count; ++i) out[first + i] = four[i];
-}
-
 inline uint8x16_t LoadCodes(const std::byte* row, size_t d) {
   return vld1q_u8(reinterpret_cast<const uint8_t*>(row + d));
 }
@@ -65,23 +51,6 @@ inline void DifferenceSums(const LoadQuery& load_query, const std::byte* const* 
     for (size_t i = 0; i < 4; ++i) out[i] = vaddvq_u32(sum[i]);
     CopyOut(out, first, count, sums);
   }
-}
-
-void L2Codes(const int16_t* query, const std::byte* const* rows, size_t count, size_t padded,
-             uint32_t* sums) {
-  DifferenceSums([&](size_t d) { return LoadQueryBytes(query, d); }, rows, count, padded, sums,
-                 [](uint32x4_t sum, uint8x16_t a, size_t) { return AddSquares(sum, a); });
-}
-
-void L2WeightedCodes(const int16_t* query, const int16_t* weights, const std::byte* const* rows,
-                     size_t count, size_t padded, uint32_t* sums) {
-  DifferenceSums([&](size_t d) { return LoadQueryBytes(query, d); }, rows, count, padded, sums,
-                 [&](uint32x4_t sum, uint8x16_t a, size_t d) {
-                   const uint16x8_t low = vmovl_u8(vget_low_u8(a));
-                   const uint16x8_t high = vmovl_high_u8(a);
-                   sum = MultiplyAdd(sum, low, vmulq_u16(low, LoadWeights(weights, d)));
-                   return MultiplyAdd(sum, high, vmulq_u16(high, LoadWeights(weights, d + 8)));
-                 });
 }
 
 // Multiplies kTileRows rows by one panel. The rows of `products` are `stride` apart.
@@ -126,17 +95,8 @@ void L1Codes(const uint8_t* query, const std::byte* const* rows, size_t count, s
                  [](uint32x4_t sum, uint8x16_t a, size_t) { return AddSum(sum, a); });
 }
 
-void L1WeightedCodes(const int16_t* query, const int16_t* weights, const std::byte* const* rows,
-                     size_t count, size_t padded, uint32_t* sums) {
-  DifferenceSums([&](size_t d) { return LoadQueryBytes(query, d); }, rows, count, padded, sums,
-                 [&](uint32x4_t sum, uint8x16_t a, size_t d) {
-                   sum = MultiplyAdd(sum, vmovl_u8(vget_low_u8(a)), LoadWeights(weights, d));
-                   return MultiplyAdd(sum, vmovl_high_u8(a), LoadWeights(weights, d + 8));
-                 });
-}
-
-void DotCodes(const int16_t* query, const std::byte* const* rows, size_t count, size_t padded,
-              int32_t* sums) {
+inline void DotCodes(const int16_t* query, const std::byte* const* rows, size_t count,
+                     size_t padded, int32_t* sums) {
   for (size_t first = 0; first < count; first += 4) {
     const FourRows four(rows, first, count);
     int32x4_t sum[4] = {vdupq_n_s32(0), vdupq_n_s32(0), vdupq_n_s32(0), vdupq_n_s32(0)};
@@ -155,6 +115,25 @@ void DotCodes(const int16_t* query, const std::byte* const* rows, size_t count, 
   }
 }
 
+template <CodeMetric kMetric>
+inline void CodeSums(const int16_t* query, const int16_t* weights, const std::byte* const* rows,
+                     size_t count, size_t padded, uint32_t* sums) {
+  if constexpr (kMetric == CodeMetric::kDot)
+    return DotCodes(query, rows, count, padded, reinterpret_cast<int32_t*>(sums));
+  const auto add = [&](uint32x4_t sum, uint8x16_t a, size_t d) {
+    if constexpr (kMetric == CodeMetric::kL2) return AddSquares(sum, a);
+    const uint16x8_t halves[2] = {vmovl_u8(vget_low_u8(a)), vmovl_high_u8(a)};
+    for (size_t i = 0; i < 2; ++i) {
+      uint16x8_t factors = LoadWeights(weights, d + 8 * i);
+      if constexpr (kMetric == CodeMetric::kL2Weighted) factors = vmulq_u16(halves[i], factors);
+      sum = MultiplyAdd(sum, halves[i], factors);
+    }
+    return sum;
+  };
+  DifferenceSums([&](size_t d) { return LoadQueryBytes(query, d); }, rows, count, padded, sums,
+                 add);
+}
+
 // Loads four floats starting at `d`, padded with zeros past the end.
 inline float32x4_t LoadFloats(const float* values, size_t d, size_t dimension) {
   if (d + 4 <= dimension) return vld1q_f32(values + d);
@@ -162,8 +141,6 @@ inline float32x4_t LoadFloats(const float* values, size_t d, size_t dimension) {
   for (size_t i = 0; d + i < dimension; ++i) last[i] = values[d + i];
   return vld1q_f32(last);
 }
-
-enum class FloatMetric { kL2, kL1, kDot, kDotNorm };
 
 template <FloatMetric kMetric>
 inline void FloatSums(const float* query, const std::byte* const* rows, size_t count,
@@ -202,26 +179,6 @@ inline void FloatSums(const float* query, const std::byte* const* rows, size_t c
     CopyOut(sum_total, first, count, sums);
     if constexpr (kMetric == FloatMetric::kDotNorm) CopyOut(square_total, first, count, squares);
   }
-}
-
-void L2Floats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
-              float* distances) {
-  FloatSums<FloatMetric::kL2>(query, rows, count, dimension, distances, nullptr);
-}
-
-void L1Floats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
-              float* distances) {
-  FloatSums<FloatMetric::kL1>(query, rows, count, dimension, distances, nullptr);
-}
-
-void DotFloats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
-               float* products) {
-  FloatSums<FloatMetric::kDot>(query, rows, count, dimension, products, nullptr);
-}
-
-void DotNormFloats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
-                   float* products, float* squares) {
-  FloatSums<FloatMetric::kDotNorm>(query, rows, count, dimension, products, squares);
 }
 
 size_t Encode(const float* vector, const float* low, const float* inverse_step, size_t dimension,

@@ -1,7 +1,7 @@
 // The reference implementation of the kernels, which is also the portable fallback. kernels.h
 // documents each kernel and its parameters.
 
-#include "index/kernels/kernels.h"
+#include "index/kernels/kernels_common_inl.h"
 
 namespace vectron::index {
 namespace {
@@ -9,35 +9,20 @@ namespace {
 uint8_t Code(const std::byte* row, size_t d) { return static_cast<uint8_t>(row[d]); }
 const float* Floats(const std::byte* row) { return reinterpret_cast<const float*>(row); }
 
-void L2Codes(const int16_t* query, const std::byte* const* rows, size_t count, size_t padded,
-             uint32_t* sums) {
-  for (size_t i = 0; i < count; ++i) {
-    uint32_t sum = 0;
-    for (size_t d = 0; d < padded; ++d) {
-      const int32_t difference = Code(rows[i], d) - query[d];
-      sum += static_cast<uint32_t>(difference * difference);
-    }
-    sums[i] = sum;
-  }
-}
-
-void L2WeightedCodes(const int16_t* query, const int16_t* weights, const std::byte* const* rows,
+template <CodeMetric kMetric>
+inline void CodeSums(const int16_t* query, const int16_t* weights, const std::byte* const* rows,
                      size_t count, size_t padded, uint32_t* sums) {
   for (size_t i = 0; i < count; ++i) {
     uint32_t sum = 0;
     for (size_t d = 0; d < padded; ++d) {
       const int32_t difference = Code(rows[i], d) - query[d];
-      sum += static_cast<uint32_t>(weights[d] * difference * difference);
+      int32_t term =
+          kMetric == CodeMetric::kDot ? query[d] * Code(rows[i], d) : difference * difference;
+      if constexpr (kMetric == CodeMetric::kL2Weighted) term *= weights[d];
+      if constexpr (kMetric == CodeMetric::kL1Weighted)
+        term = weights[d] * __builtin_abs(difference);
+      sum += static_cast<uint32_t>(term);
     }
-    sums[i] = sum;
-  }
-}
-
-void DotCodes(const int16_t* query, const std::byte* const* rows, size_t count, size_t padded,
-              int32_t* sums) {
-  for (size_t i = 0; i < count; ++i) {
-    int32_t sum = 0;
-    for (size_t d = 0; d < padded; ++d) sum += query[d] * Code(rows[i], d);
     sums[i] = sum;
   }
 }
@@ -49,18 +34,6 @@ void L1Codes(const uint8_t* query, const std::byte* const* rows, size_t count, s
     for (size_t d = 0; d < padded; ++d) {
       const int32_t difference = Code(rows[i], d) - query[d];
       sum += static_cast<uint32_t>(difference < 0 ? -difference : difference);
-    }
-    sums[i] = sum;
-  }
-}
-
-void L1WeightedCodes(const int16_t* query, const int16_t* weights, const std::byte* const* rows,
-                     size_t count, size_t padded, uint32_t* sums) {
-  for (size_t i = 0; i < count; ++i) {
-    uint32_t sum = 0;
-    for (size_t d = 0; d < padded; ++d) {
-      const int32_t difference = Code(rows[i], d) - query[d];
-      sum += static_cast<uint32_t>(weights[d] * (difference < 0 ? -difference : difference));
     }
     sums[i] = sum;
   }
@@ -102,36 +75,17 @@ void DotPanels(const int16_t* rows, size_t row_count, const int16_t* panels, siz
   }
 }
 
-void L2Floats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
-              float* distances) {
+template <FloatMetric kMetric>
+inline void FloatSums(const float* query, const std::byte* const* rows, size_t count,
+                      size_t dimension, float* sums, float* squares) {
   for (size_t i = 0; i < count; ++i) {
     const float* row = Floats(rows[i]);
-    distances[i] = Sum(dimension, [&](size_t d) { return Square(row[d] - query[d]); });
-  }
-}
-
-void L1Floats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
-              float* distances) {
-  for (size_t i = 0; i < count; ++i) {
-    const float* row = Floats(rows[i]);
-    distances[i] = Sum(dimension, [&](size_t d) { return __builtin_fabsf(row[d] - query[d]); });
-  }
-}
-
-void DotFloats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
-               float* products) {
-  for (size_t i = 0; i < count; ++i) {
-    const float* row = Floats(rows[i]);
-    products[i] = Sum(dimension, [&](size_t d) { return row[d] * query[d]; });
-  }
-}
-
-void DotNormFloats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
-                   float* products, float* squares) {
-  DotFloats(query, rows, count, dimension, products);
-  for (size_t i = 0; i < count; ++i) {
-    const float* row = Floats(rows[i]);
-    squares[i] = Sum(dimension, [&](size_t d) { return Square(row[d]); });
+    sums[i] = Sum(dimension, [&](size_t d) {
+      if constexpr (kMetric == FloatMetric::kL2) return Square(row[d] - query[d]);
+      return kMetric == FloatMetric::kL1 ? __builtin_fabsf(row[d] - query[d]) : row[d] * query[d];
+    });
+    if constexpr (kMetric == FloatMetric::kDotNorm)
+      squares[i] = Sum(dimension, [&](size_t d) { return Square(row[d]); });
   }
 }
 
@@ -203,23 +157,6 @@ void DotPackedPortable(const int8_t* query, const std::byte* const* rows, size_t
   PackedSums<4>(query, rows, count, bytes, sums);
 }
 
-constexpr Kernels kScalarKernels = {
-    .name = "scalar",
-    .l2_codes = L2Codes,
-    .l2_weighted_codes = L2WeightedCodes,
-    .dot_codes = DotCodes,
-    .l1_codes = L1Codes,
-    .l1_weighted_codes = L1WeightedCodes,
-    .dot_packed = DotPackedPortable,
-    .dot_panels = DotPanels,
-    .sum_nibbles = SumNibbles,
-    .l2_floats = L2Floats,
-    .l1_floats = L1Floats,
-    .dot_floats = DotFloats,
-    .dot_norm_floats = DotNormFloats,
-    .encode = Encode,
-    .sum_scaled_query = SumScaledQuery,
-    .quantize_scaled_query = QuantizeScaledQuery,
-};
+constexpr Kernels kScalarKernels = MakeKernels("scalar", DotPackedPortable, DotPanels);
 
 }  // namespace vectron::index
