@@ -92,19 +92,6 @@ std::string Join(const std::vector<Member>& members) {
   return out;
 }
 
-// If `keep` is true, returns `base` with only the members listed in `keys`. Otherwise returns
-// `base` without those members.
-StatusOr<std::string> FilterMembers(std::string_view base, const std::vector<std::string>& keys,
-                                    bool keep) {
-  VECTRON_ASSIGN_OR_RETURN(std::vector<Member> members, ParseMembers(base));
-  for (const std::string& key : keys) {
-    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + key.size()));
-  }
-  const StringSet set(keys.begin(), keys.end());
-  std::erase_if(members, [&](const Member& member) { return set.contains(member.key) != keep; });
-  return Join(members);
-}
-
 template <typename Float>
 void AppendNumber(Float value, std::string* out) {
   VECTRON_CHECK(std::isfinite(value));
@@ -152,11 +139,13 @@ StatusOr<std::string> MergeJsonObjects(std::string_view base, std::string_view p
 }
 
 StatusOr<std::string> RemoveJsonKeys(std::string_view base, const std::vector<std::string>& keys) {
-  return FilterMembers(base, keys, /*keep=*/false);
-}
-
-StatusOr<std::string> KeepJsonKeys(std::string_view base, const std::vector<std::string>& keys) {
-  return FilterMembers(base, keys, /*keep=*/true);
+  VECTRON_ASSIGN_OR_RETURN(std::vector<Member> members, ParseMembers(base));
+  for (const std::string& key : keys) {
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + key.size()));
+  }
+  const StringSet set(keys.begin(), keys.end());
+  std::erase_if(members, [&](const Member& member) { return set.contains(member.key); });
+  return Join(members);
 }
 
 void AppendJsonString(std::string_view text, std::string* out) {

@@ -33,9 +33,6 @@ StatusOr<std::string> MergeJsonObjects(std::string_view base, std::string_view p
 // Returns the object `base` without the top-level members listed in `keys`.
 StatusOr<std::string> RemoveJsonKeys(std::string_view base, const std::vector<std::string>& keys);
 
-// Returns the object `base` with only the top-level members listed in `keys`.
-StatusOr<std::string> KeepJsonKeys(std::string_view base, const std::vector<std::string>& keys);
-
 // Appends `text` (UTF-8) as a JSON string literal, quotes included.
 void AppendJsonString(std::string_view text, std::string* out);
 

@@ -133,12 +133,10 @@ TEST(JsonObjectTest, LastDuplicateKeyWins) {
   EXPECT_EQ(*RemoveJsonKeys(R"({"a":1,"b":0,"a":2})", {"a"}), R"({"b":0})");
 }
 
-TEST(JsonObjectTest, RemovesAndKeepsByKey) {
+TEST(JsonObjectTest, RemovesByKey) {
   const std::string base = R"({ "a": 1, "b": {"a": 2}, "c": "x,}" })";
   EXPECT_EQ(*RemoveJsonKeys(base, {"a", "missing"}), R"({"b": {"a": 2},"c": "x,}"})");
   EXPECT_EQ(*RemoveJsonKeys(base, {}), R"({"a": 1,"b": {"a": 2},"c": "x,}"})");
-  EXPECT_EQ(*KeepJsonKeys(base, {"c", "a"}), R"({"a": 1,"c": "x,}"})");
-  EXPECT_EQ(*KeepJsonKeys(base, {}), "{}");
   EXPECT_EQ(*RemoveJsonKeys("", {"a"}), "{}");
   EXPECT_FALSE(RemoveJsonKeys("{", {"a"}).ok());
   EXPECT_FALSE(MergeJsonObjects("{}", "[]").ok());

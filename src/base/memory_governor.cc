@@ -85,6 +85,11 @@ uint64_t MemoryGovernor::GrowthBytesLeft() const {
   return IsFull(used) ? 0 : Above(critical_bytes_, used + reserved_bytes_);
 }
 
+bool MemoryGovernor::ShouldWritesWait() const {
+  // While an index is being replaced, a little memory may be left, but too little for a write.
+  return is_freeing() && GrowthBytesLeft() < critical_bytes_ - high_watermark_bytes_;
+}
+
 Status MemoryGovernor::CheckGrowth(uint64_t bytes) const {
   if (bytes < GrowthBytesLeft()) return OkStatus();
   CoverageMark("short_of_memory");

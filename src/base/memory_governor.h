@@ -109,8 +109,9 @@ class MemoryGovernor {
   // Fails unless `bytes` is less than GrowthBytesLeft: with UNAVAILABLE, which callers retry, if
   // memory is about to be freed, and otherwise with MEMORY_FULL.
   Status CheckGrowth(uint64_t bytes) const;
-  // Returns whether writes that do not fit should wait instead of failing.
-  bool is_freeing() const { return is_freeing_ || reserved_bytes_ > 0; }
+  // Returns whether a write of an ordinary size may not fit now, but should wait instead of
+  // failing.
+  bool ShouldWritesWait() const;
 
   // --- Caches and stores ---
 
@@ -136,6 +137,7 @@ class MemoryGovernor {
  private:
   friend class MemoryReservation;
 
+  bool is_freeing() const { return is_freeing_ || reserved_bytes_ > 0; }
   uint64_t CeilingOf(MemoryNeed need) const;
   bool IsFull(uint64_t used_bytes) const;
   // Adds `bytes` to the reserved memory, or returns MEMORY_FULL.
@@ -162,16 +164,16 @@ class MemoryGovernor {
   std::atomic<bool> is_shrinking_{false};
   std::atomic<uint64_t> reserved_bytes_{0};
   std::atomic<uint64_t> unreclaimable_bytes_{0};
-  std::atomic<uint64_t> refused_bytes_{
-      0};  // The largest required reservation that has just failed.
+  // The largest required reservation that has just failed.
+  std::atomic<uint64_t> refused_bytes_{0};
   std::atomic<uint64_t> open_store_count_{0};
   std::atomic<uint64_t> open_store_count_max_{UINT64_MAX};
 
   // Only Reclaim uses these.
   TimePoint wait_until_;       // Writes wait until then for a shard to become idle.
   TimePoint shrinking_until_;  // An index that is being replaced may stay in memory until then.
-  uint64_t unmet_bytes_ =
-      0;  // Taken from `refused_bytes_`. It is expected again until `unmet_until_`.
+  // This is taken from `refused_bytes_`, and is expected again until `unmet_until_`.
+  uint64_t unmet_bytes_ = 0;
   TimePoint unmet_until_;
 
   Mutex mutex_;

@@ -77,11 +77,6 @@ void Replica::FailWaiters(const Status& error) {
   for (const auto& [index, waiter] : waiters) waiter->Complete(error);
 }
 
-bool Replica::HasWaiters() const {
-  MutexLock lock(mutex_);
-  return !waiters_.empty();
-}
-
 void Replica::PublishStatus(GroupStatus status) {
   MutexLock lock(mutex_);
   status.health = std::move(status_.health);

@@ -80,7 +80,6 @@ class Replica {
   void ExpireWaiters(TimePoint now);
   // Fails all waiters.
   void FailWaiters(const Status& error);
-  bool HasWaiters() const;
 
   // Sets the status that GetStatus returns. Ignores `status.health`, which only Fail changes.
   void PublishStatus(GroupStatus status);

@@ -185,7 +185,6 @@ class Index : public std::enable_shared_from_this<Index> {
   const IndexDefinition& definition() const { return definition_; }
   // Returns the serialized definition, which identifies the index within its shard.
   const std::string& key() const { return key_; }
-  uint64_t key_hash() const { return key_hash_; }
   // Returns whether this is an index of a vector field, whose number is in the definition.
   bool has_vector_field() const;
   // Returns the settings that shape the index of a dense or multivector field.
@@ -258,7 +257,6 @@ class Index : public std::enable_shared_from_this<Index> {
  private:
   const IndexDefinition definition_;
   const std::string key_;
-  const uint64_t key_hash_ = std::hash<std::string>()(key_);
   const VectorConfig settings_;
 };
 

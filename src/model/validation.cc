@@ -448,9 +448,7 @@ Status ValidateTextScoring(const TextScoring& text) {
 // Returns whether both paths go through all elements of one array.
 bool ShareArray(const PayloadPath& a, const PayloadPath& b) {
   const auto end = std::mismatch(a.steps.begin(), a.steps.end(), b.steps.begin(), b.steps.end());
-  return std::any_of(a.steps.begin(), end.first, [](const PayloadPath::Step& step) {
-    return step.kind == PayloadPath::Step::Kind::kEveryElement;
-  });
+  return std::any_of(a.steps.begin(), end.first, PayloadPath::Step::IsWildcard);
 }
 
 }  // namespace

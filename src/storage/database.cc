@@ -410,8 +410,6 @@ Status Database::Write(WriteBatch& batch, Sync sync) {
   return FromRocks(db_->Write(options, batch.batch_.get()));
 }
 
-Status Database::SyncWal() { return FromRocks(db_->SyncWAL()); }
-
 namespace {
 
 rocksdb::ReadOptions ToRocks(const ReadOptions& options, const rocksdb::Snapshot* snapshot) {
@@ -639,15 +637,6 @@ Status Database::Checkpoint(const std::string& dir) {
   if (!created.ok()) return FromRocks(created);
   const std::unique_ptr<rocksdb::Checkpoint> owner(checkpoint);
   return FromRocks(owner->CreateCheckpoint(dir, /*log_size_for_flush=*/0));
-}
-
-Status Database::DropFilesInRange(Family family, std::string_view begin, std::string_view end) {
-  rocksdb::ColumnFamilyHandle* const handle = HandleIfExists(family);
-  if (handle == nullptr) return OkStatus();
-  const rocksdb::Slice begin_slice = ToSlice(begin);
-  const rocksdb::Slice end_slice = ToSlice(end);
-  return FromRocks(rocksdb::DeleteFilesInRange(db_.get(), handle, &begin_slice, &end_slice,
-                                               /*include_end=*/false));
 }
 
 Status Database::CompactRange(Family family, std::string_view begin, std::string_view end) {

@@ -67,12 +67,6 @@ enum class Durability {
   kFlush,
 };
 
-enum class WalRecovery {
-  kPointInTime,          // Recovers the longest intact prefix.
-  kAbsoluteConsistency,  // Fails on any corruption, including a torn last record.
-  kTolerateTornTail,     // Tolerates a torn last record, but no other corruption.
-};
-
 struct DatabaseOptions {
   std::string dir;
   std::vector<FamilyOptions> families;  // The first is stored as RocksDB's "default" family.
@@ -81,10 +75,6 @@ struct DatabaseOptions {
   // of memory per unused family.
   bool create_families_lazily = false;
   Durability durability = Durability::kWriteAheadLog;
-  WalRecovery wal_recovery = WalRecovery::kPointInTime;
-  // For kWriteAheadLog. When the log exceeds this size, the families with the oldest data are
-  // flushed.
-  size_t wal_bytes_max = 256 << 20;
   // If false, Open returns NOT_FOUND when `dir` has no database.
   bool create_if_missing = true;
   // Opening writes to the disk. If that is full, open for reads only, instead of failing.
@@ -250,8 +240,6 @@ class Database {
 
   // Sync::kYes requires kWriteAheadLog. The batch may be reused after Clear().
   Status Write(WriteBatch& batch, Sync sync = Sync::kNo);
-  // Makes all earlier writes durable. For kWriteAheadLog only.
-  Status SyncWal();
 
   // Returns false if the key does not exist.
   StatusOr<bool> Get(Family family, std::string_view key, PinnedValue* value,
@@ -279,9 +267,6 @@ class Database {
   // independent database with every write that preceded the call.
   Status Checkpoint(const std::string& dir);
 
-  // Deletes the files that contain only keys in [begin, end), which frees disk space immediately.
-  // Keys of the range that are in other files or in memtables remain. Delete them with a batch.
-  Status DropFilesInRange(Family family, std::string_view begin, std::string_view end);
   // Compacts the range [begin, end). An empty key means unbounded.
   Status CompactRange(Family family, std::string_view begin, std::string_view end);
   // Removes the family's deleted and overwritten values from its files, except those still visible

@@ -7,28 +7,11 @@
 #include "storage/rocks_logger.h"
 
 namespace vectron::storage {
-namespace {
-
-rocksdb::WALRecoveryMode ToRocks(WalRecovery recovery) {
-  switch (recovery) {
-    case WalRecovery::kPointInTime:
-      return rocksdb::WALRecoveryMode::kPointInTimeRecovery;
-    case WalRecovery::kAbsoluteConsistency:
-      return rocksdb::WALRecoveryMode::kAbsoluteConsistency;
-    case WalRecovery::kTolerateTornTail:
-      return rocksdb::WALRecoveryMode::kTolerateCorruptedTailRecords;
-  }
-  return rocksdb::WALRecoveryMode::kAbsoluteConsistency;
-}
-
-}  // namespace
 
 rocksdb::DBOptions ToRocksOptions(const DatabaseOptions& options) {
   rocksdb::DBOptions rocks;
   rocks.create_if_missing = options.create_if_missing;
   rocks.create_missing_column_families = true;
-  rocks.wal_recovery_mode = ToRocks(options.wal_recovery);
-  rocks.max_total_wal_size = options.wal_bytes_max;
   // By default, RocksDB preallocates 4 MiB for the MANIFEST file. Each collection shard has its own
   // database, whose MANIFEST needs only a few kilobytes.
   rocks.manifest_preallocation_size = 64 << 10;

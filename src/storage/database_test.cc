@@ -259,7 +259,6 @@ TEST_F(DatabaseTest, CreatesFamiliesLazily) {
   };
   EXPECT_TRUE(is_empty(kRecords));
   EXPECT_TRUE(db->CompactRange(kRecords, "", "").ok());
-  EXPECT_TRUE(db->DropFilesInRange(kRecords, "a", "b").ok());
   EXPECT_TRUE(db->PurgeDeletedValues(kVectors, nullptr).ok());
   ASSERT_TRUE(db->Flush().ok());
   db.reset();

@@ -86,7 +86,6 @@ SharedResources::Stats SharedResources::GetStats() const {
   stats.flush_written_bytes = statistics_->getTickerCount(rocksdb::FLUSH_WRITE_BYTES);
   stats.compaction_written_bytes = statistics_->getTickerCount(rocksdb::COMPACT_WRITE_BYTES);
   stats.blob_written_bytes = statistics_->getTickerCount(rocksdb::BLOB_DB_BLOB_FILE_BYTES_WRITTEN);
-  stats.wal_sync_count = statistics_->getTickerCount(rocksdb::WAL_FILE_SYNCED);
   stats.stall_us = statistics_->getTickerCount(rocksdb::STALL_MICROS);
   stats.block_cache_bytes = block_cache_->GetUsage();
   stats.write_buffer_bytes = write_buffers_->memory_usage();

@@ -44,8 +44,7 @@ class SharedResources {
     uint64_t flush_written_bytes = 0;
     uint64_t compaction_written_bytes = 0;
     uint64_t blob_written_bytes = 0;  // Included in the flush and compaction totals.
-    uint64_t wal_sync_count = 0;
-    uint64_t stall_us = 0;  // Time that writes waited for flushes and compactions.
+    uint64_t stall_us = 0;            // Time that writes waited for flushes and compactions.
     uint64_t block_cache_bytes = 0;
     uint64_t write_buffer_bytes = 0;
   };

@@ -81,7 +81,7 @@ vectron_test(rest_test
     http/media_type_test.cc
     http/multipart_test.cc
     http/server_test.cc
-    http/test_client.cc
+    testing/test_client.cc
     http/url_test.cc
     id_set_routes_test.cc
     openapi_test.cc

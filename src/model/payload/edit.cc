@@ -135,9 +135,7 @@ class PayloadMerger {
   // Appends `value` to `out`, with the patch applied at `steps`.
   Status Append(std::string_view value, std::span<const Step> steps, std::string* out) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + value.size() * work::kParsedByte));
-    const auto wildcard = std::find_if(steps.begin(), steps.end(), [](const Step& step) {
-      return step.kind == Step::Kind::kEveryElement;
-    });
+    const auto wildcard = std::find_if(steps.begin(), steps.end(), Step::IsWildcard);
     const auto steps_before_wildcard = static_cast<size_t>(wildcard - steps.begin());
     const bool has_wildcard = wildcard != steps.end();
     VECTRON_ASSIGN_OR_RETURN(const std::optional<EditRange> range,

@@ -67,32 +67,6 @@ bool CanMergeClauses(const model::Filter& a, const model::Filter& b) {
   return (a.should().empty() || b.should().empty()) && !(has_min_should(a) && has_min_should(b));
 }
 
-enum class BooleanOp { kAll, kAny };
-
-FilterRef CombineFilters(BooleanOp op, const std::vector<FilterRef>& filters) {
-  // Clients often repeat the same filter on a query and all of its prefetches.
-  std::vector<FilterRef> distinct;
-  for (const FilterRef& filter : filters) {
-    if (!filter.empty() && std::find(distinct.begin(), distinct.end(), filter) == distinct.end()) {
-      distinct.push_back(filter);
-    }
-  }
-  if (distinct.size() == 1) return distinct.front();
-  const bool is_all = op == BooleanOp::kAll;
-  model::Filter combined;
-  for (const FilterRef& filter : distinct) {
-    // Nesting a filter that is already at the depth limit would exceed the limit, so append its
-    // conditions to the clauses of `combined` instead.
-    if (is_all && filter.size_stats().depth == kFilterDepthMax &&
-        CanMergeClauses(combined, filter.message())) {
-      combined.MergeFrom(filter.message());
-    } else {
-      *(is_all ? combined.add_must() : combined.add_should())->mutable_filter() = filter.message();
-    }
-  }
-  return FilterRef::Of(std::move(combined));
-}
-
 FilterRef IdListFilter(AddToClause add, const std::vector<PointId>& ids) {
   return SingleCondition(add, [&](model::Condition* condition) {
     model::IdList* const list = condition->mutable_has_id();
@@ -158,13 +132,26 @@ bool FilterRef::operator==(const FilterRef& other) const {
 FilterRef AllOf(FilterRef a, FilterRef b) { return AllOf({std::move(a), std::move(b)}); }
 
 FilterRef AllOf(const std::vector<FilterRef>& filters) {
-  return CombineFilters(BooleanOp::kAll, filters);
-}
-
-FilterRef AnyOf(const std::vector<FilterRef>& filters) {
-  const bool matches_everything =
-      std::find(filters.begin(), filters.end(), FilterRef()) != filters.end();
-  return matches_everything ? FilterRef() : CombineFilters(BooleanOp::kAny, filters);
+  // Clients often repeat the same filter on a query and all of its prefetches.
+  std::vector<FilterRef> distinct;
+  for (const FilterRef& filter : filters) {
+    if (!filter.empty() && std::find(distinct.begin(), distinct.end(), filter) == distinct.end()) {
+      distinct.push_back(filter);
+    }
+  }
+  if (distinct.size() == 1) return distinct.front();
+  model::Filter combined;
+  for (const FilterRef& filter : distinct) {
+    // Nesting a filter that is already at the depth limit would exceed the limit, so append its
+    // conditions to the clauses of `combined` instead.
+    if (filter.size_stats().depth == kFilterDepthMax &&
+        CanMergeClauses(combined, filter.message())) {
+      combined.MergeFrom(filter.message());
+    } else {
+      *combined.add_must()->mutable_filter() = filter.message();
+    }
+  }
+  return FilterRef::Of(std::move(combined));
 }
 
 FilterRef MatchAll() {

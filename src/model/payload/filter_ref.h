@@ -48,13 +48,11 @@ class FilterRef {
   std::shared_ptr<const Body> body_;
 };
 
-// AllOf combines filters with AND, and AnyOf with OR. Both drop duplicate operands. If only one
+// Combines filters with AND, and drops duplicate operands. If only one
 // operand remains, it is returned unchanged. Otherwise the result has one more level of nesting.
 // Call AddIndexOptions (filter_index_options.h) only on the combined filter, not on the operands.
 FilterRef AllOf(FilterRef a, FilterRef b);
 FilterRef AllOf(const std::vector<FilterRef>& filters);
-// Returns an empty filter if there are no operands.
-FilterRef AnyOf(const std::vector<FilterRef>& filters);
 
 // Returns a non-empty filter that matches every point. Use it where an empty filter would mean that
 // no filter was given.

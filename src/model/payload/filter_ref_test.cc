@@ -16,11 +16,10 @@ TEST(FilterRefTest, CombinesFilters) {
   EXPECT_TRUE(AllOf(FilterRef(), FilterRef()).empty());
   EXPECT_EQ(AllOf(FilterRef(), with_ids), with_ids);
   EXPECT_EQ(AllOf(with_ids, JsonFilter(R"({"must":{"has_id":[1,"a\"b"]}})")), with_ids);
-  EXPECT_TRUE(AnyOf({with_ids, FilterRef()}).empty());
   EXPECT_EQ(AllOf(with_ids, ExcludeIdsFilter({PointId(2)})),
             JsonFilter(R"({"must":[{"must":{"has_id":[1,"a\"b"]}},{"must_not":{"has_id":[2]}}]})"));
-  EXPECT_EQ(AnyOf({HasVectorFilter("v"), NonEmptyFieldFilter("a")}),
-            JsonFilter(R"({"should":[{"must":{"has_vector":"v"}},)"
+  EXPECT_EQ(AllOf(HasVectorFilter("v"), NonEmptyFieldFilter("a")),
+            JsonFilter(R"({"must":[{"must":{"has_vector":"v"}},)"
                        R"({"must_not":{"is_empty":{"key":"a"}}}]})"));
   EXPECT_EQ(ValueNotInFilter("a", {std::string("x"), int64_t{-1}, UINT64_MAX}),
             JsonFilter(R"({"must":{"key":"a","match":{"except":["x",-1,18446744073709551615]}}})"));
@@ -86,8 +85,9 @@ TEST(FilterRefTest, LimitsApplyToCombinedFilters) {
   FilterRef deep = MatchAll();
   for (size_t i = 1; i < kFilterDepthMax; ++i) deep = AllOf(deep, HasVectorFilter("v"));
   EXPECT_TRUE(CompileFilter(deep).ok());
-  EXPECT_EQ(ReasonOf(CompileFilter(AnyOf({deep, HasVectorFilter("v")})).status()),
-            Reason::kLimitExceeded);
+  model::Filter deeper;
+  *deeper.add_should()->mutable_filter() = deep.message();
+  EXPECT_EQ(ReasonOf(CompileFilter(FilterRef::Of(deeper)).status()), Reason::kLimitExceeded);
   model::Filter wide;
   for (size_t i = 0; i <= kFilterConditionsMax; ++i) wide.add_should()->set_has_vector("v");
   EXPECT_EQ(ReasonOf(CompileFilter(FilterRef::Of(wide)).status()), Reason::kLimitExceeded);

@@ -22,6 +22,7 @@ struct PayloadPath {
     std::string key;       // For kKey.
     uint64_t element = 0;  // For kElement.
 
+    static bool IsWildcard(const Step& step) { return step.kind == Kind::kEveryElement; }
     bool operator==(const Step&) const = default;
   };
   std::vector<Step> steps;  // Not empty. The first step is a key.

@@ -269,10 +269,7 @@ StatusOr<AggregationResult> ShardReader::AggregateBy(const StatisticsAggregation
     VECTRON_RETURN_IF_ERROR(WithValues(*spec.group_by, limits.tenant, unread, assign));
   }
   // For a path such as `items[].price`, an index does not say which points have several values.
-  const auto is_wildcard = [](const PayloadPath::Step& step) {
-    return step.kind == PayloadPath::Step::Kind::kEveryElement;
-  };
-  if (std::none_of(spec.path.steps.begin(), spec.path.steps.end(), is_wildcard)) {
+  if (std::none_of(spec.path.steps.begin(), spec.path.steps.end(), PayloadPath::Step::IsWildcard)) {
     VECTRON_ASSIGN_OR_RETURN(const index::Postings* const postings,
                              FindValues(spec.path, limits.tenant, unread.size()));
     if (postings != nullptr) {

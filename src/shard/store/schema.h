@@ -47,8 +47,6 @@ class Schema {
            field_state(field_number) == next.field_state(field_number) &&
            IsSameVectorSpace(vector(field_number), next.vector(field_number));
   }
-  // Returns true if a vector field was ever added or removed.
-  bool has_field_changes() const { return !field_states_.empty(); }
   // Returns `mask`, the vector mask of a record written at log index `version`, without the bits of
   // the fields that were removed after that index.
   uint16_t LiveMask(uint16_t mask, uint64_t version) const;

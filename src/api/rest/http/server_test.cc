@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "api/rest/http/test_client.h"
+#include "api/rest/testing/test_client.h"
 #include "base/mutex.h"
 #include "base/runtime.h"
 #include "base/testing/eventually.h"

@@ -8,9 +8,9 @@
 #include <string>
 #include <string_view>
 
-#include "api/rest/http/test_client.h"
 #include "api/rest/rest_api.h"
 #include "api/rest/testing/fake_gateway.h"
+#include "api/rest/testing/test_client.h"
 #include "base/metrics.h"
 #include "base/runtime.h"
 

@@ -1,4 +1,4 @@
-#include "api/rest/http/test_client.h"
+#include "api/rest/testing/test_client.h"
 
 #include <arpa/inet.h>
 #include <fmt/format.h>
