@@ -1,21 +1,24 @@
 """The clients that `vectron.connect` and `vectron.open` return, and their asynchronous forms."""
 
 import asyncio
+import contextlib
 import functools
 import os
 import pathlib
 import ssl
 import urllib.parse
+import warnings
 from typing import TYPE_CHECKING, Self
 
 import httpx
+import orjson
 from qdrant_client import AsyncQdrantClient, QdrantClient
 from qdrant_client.http.exceptions import ResponseHandlingException
 
 from vectron.collection import AsyncCollection, Collection, Distance
 from vectron.data.rest import TIMEOUT_S, Endpoint, default_grpc_address
 from vectron.errors import EmbeddedError
-from vectron.transport import TIMEOUT_MARGIN_S, AsyncTransport, Transport
+from vectron.transport import OWN_REQUEST, TIMEOUT_MARGIN_S, AsyncTransport, Transport
 
 if TYPE_CHECKING:
     from vectron.api import Api, AsyncApi
@@ -60,6 +63,19 @@ async def _send_after_restart_async(connection, request, send):
     return await send(request)
 
 
+def _warn_of_partial_answer(request, response):
+    """Qdrant's models have no place for a response's warnings, so they become Python warnings."""
+    if OWN_REQUEST not in request.extensions and b'"warnings":[{"code":' in response.content:
+        with contextlib.suppress(orjson.JSONDecodeError):
+            for each in orjson.loads(response.content).get("warnings", ()):
+                warnings.warn(f"{each['code']}: {each['message']}", stacklevel=2)
+    return response
+
+
+async def _warn_of_partial_answer_async(request, send):
+    return _warn_of_partial_answer(request, await send(request))
+
+
 class Client(QdrantClient):
     """A QdrantClient that also has Vectron's own features. See `vectron.connect` and `vectron.open`.
 
@@ -90,6 +106,9 @@ class Client(QdrantClient):
         except BaseException:
             self.close()
             raise
+        self.http.client.add_middleware(
+            lambda request, send: _warn_of_partial_answer(request, send(request))
+        )
         if self._connection:
             self.http.client.add_middleware(
                 functools.partial(_send_after_restart, self._connection)
@@ -209,6 +228,7 @@ class AsyncClient(AsyncQdrantClient):
     def __init__(self, blocking: Client):
         self.blocking = blocking
         super().__init__(**blocking._qdrant_options())
+        self.http.client.add_middleware(_warn_of_partial_answer_async)
         if connection := blocking._connection:
             self.http.client.add_middleware(
                 functools.partial(_send_after_restart_async, connection)

@@ -23,6 +23,8 @@ from vectron.data.rest import response_error
 Convertible: TypeAlias = pydantic.BaseModel | np.ndarray
 
 TIMEOUT_MARGIN_S = 10  # The server must time out first, because it can say what the outcome is.
+# The key in httpx.Request.extensions that tells middleware not to read this module's responses.
+OWN_REQUEST = "vectron"
 _UPLOAD_CHUNK_BYTES = 1 << 20
 
 
@@ -85,7 +87,12 @@ class _Base:
         elif "wait" in call.query and "timeout" not in call.query:  # a backup or a restore
             timeout = httpx.Timeout(timeout.connect, read=None)
         options = {"params": _given(call.query), "headers": headers, "timeout": timeout}
-        return self._http.build_request(call.method, self.url + path, content=content, **options)
+        return self._build(call.method, path, content, options)
+
+    def _build(self, method, path, content, options):
+        return self._http.build_request(
+            method, self.url + path, content=content, extensions={OWN_REQUEST: True}, **options
+        )
 
 
 @contextlib.contextmanager
@@ -130,7 +137,7 @@ class Transport(_Base):
     def send(self, method, path, data, timeout_s):
         """Sends JSON bytes or None. Returns the httpx.Response, whatever its status."""
         options = {"headers": {"Content-Type": "application/json"}, "timeout": timeout_s}
-        request = self._http.build_request(method, self.url + path, content=data, **options)
+        request = self._build(method, path, data, options)
         with _reported(request):
             return self._api_client.middleware(request, self._http.send)
 
