@@ -65,7 +65,14 @@ class Results(list[Hit]):
         """Returns a data frame with the columns of `to_dicts`."""
         import pandas
 
-        return pandas.DataFrame(self.to_dicts(), columns=None if self else ["id", "score"])
+        rows = self.to_dicts()
+        table = pandas.DataFrame(rows, columns=None if self else ["id", "score"])
+        for name in table.select_dtypes(float):
+            values = [row.get(name) for row in rows]
+            # pandas has made floats of integers with gaps, which rounds the large ones.
+            if any(isinstance(value, int) and abs(value) > 1 << 53 for value in values):
+                table[name] = pandas.Series(values, dtype=object)
+        return table
 
 
 def _plain(value):

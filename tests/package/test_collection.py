@@ -298,3 +298,37 @@ def test_delete_refuses_conditions_that_are_empty(client):
         with pytest.raises(ValueError, match="name the points"):
             books.delete(**arguments)
     assert books.count() == len(BOOKS)
+
+
+def test_large_integers_stay_exact_in_a_column_with_gaps(client):
+    books = client.collection("c")
+    books.add([BOOKS[0] | {"isbn": 2**60 + 1}, BOOKS[1]])
+    assert books.get().to_pandas()["isbn"].tolist() == [2**60 + 1, None]
+
+
+def test_pages_stay_in_one_collection_while_an_alias_moves(client):
+    def point_alias_at(name):
+        action = {"create_alias": {"alias_name": "current", "collection_name": name}}
+        client.api.update_aliases(actions=[action])
+
+    client.collection("c").add(BOOKS)
+    client.collection("other").add(BOOKS[:1])
+    limits = models.StrictModeConfig(enabled=True, max_query_limit=1)
+    client.update_collection("c", strict_mode_config=limits)
+    point_alias_at("c")
+
+    def move_alias_before_last_page(request, send):
+        if b'"offset":3' in request.content:
+            point_alias_at("other")
+        return send(request)
+
+    client.http.client.add_middleware(move_alias_before_last_page)
+    assert ids(client.collection("current").get()) == [1, 2, 3]
+    assert client.collection("current").count() == 1
+    client.delete_collection("other")
+
+
+def test_methods_of_qdrants_client_warn_of_a_partial_answer(client):
+    client.collection("c").add([book | {"price": 0.5} for book in BOOKS])
+    with pytest.warns(UserWarning, match="UNGROUPED_VALUES"):
+        assert client.query_points_groups("c", group_by="price").groups == []

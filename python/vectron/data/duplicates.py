@@ -9,6 +9,7 @@ similar enough need their whole vectors. See ADR 106.
 
 import math
 import tempfile
+from typing import TypedDict
 
 import msgspec
 import numpy as np
@@ -35,7 +36,7 @@ class _Point(msgspec.Struct):
     shard_key: int | str | None = None
 
 
-class _Page(msgspec.Struct):
+class _Page(TypedDict):
     points: list[_Point]
     next_page_offset: int | str | None
 
@@ -57,15 +58,15 @@ def find_in_collection(rest, name, threshold, using=None, filter=None, tenant=No
     if not (math.isfinite(threshold) and low <= threshold <= high):
         raise ValueError(f"for {distance}, the threshold must be from {low} to {high}")
 
-    path = f"{collection_path(name)}/points"
     conditions = [{"has_vector": using}, *([filter] if filter else [])]
     request = {"filter": {"must": conditions}, "shard_key": tenant}
-    total = rest.call("POST", f"{path}/count", request)["count"]
-    request["limit"] = allowed_page_size(info["config"].get("strict_mode_config") or {}, _PAGE_SIZE)
+    total = rest.call("POST", f"{collection_path(name)}/points/count", request)["count"]
+    page_size = allowed_page_size(info["config"].get("strict_mode_config") or {}, _PAGE_SIZE)
     request |= {"with_payload": False, "with_vector": [using]}
     ids, tenants = [], set()
     with tempfile.TemporaryFile() as file:
-        points = _scroll(rest, f"{path}/scroll", request)
+        pages = rest.scroll(name, request, page_size, page_type=_Page)
+        points = (point for page in pages for point in page["points"])
         for point in progress(f"reading {name}", total, items=points, unit="points"):
             ids.append(point.id)
             # A credential that is bound to a tenant need not name it.
@@ -82,15 +83,6 @@ def find_in_collection(rest, name, threshold, using=None, filter=None, tenant=No
         file.flush()
         vectors = np.asarray(np.memmap(file, np.float32, "r", shape=(len(ids), field["size"])))
         return [[ids[row] for row in rows] for rows in find_groups(vectors, distance, threshold)]
-
-
-def _scroll(rest, path, request):
-    while True:
-        page = rest.call("POST", path, request, _Page)
-        yield from page.points
-        if page.next_page_offset is None:
-            return
-        request = request | {"offset": page.next_page_offset}
 
 
 def find_groups(vectors, distance, threshold):

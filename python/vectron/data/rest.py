@@ -132,6 +132,28 @@ class Rest(abc.ABC):
                 return None
             raise
 
+    def scroll(self, name, request, page_size, limit=None, page_type=dict):
+        """Yields the pages of a scroll, up to `limit` points. `page_type` is a dict or TypedDict.
+
+        All pages are from one collection, even if `name` is an alias that moves meanwhile.
+        """
+        path, is_resolved = f"{collection_path(name)}/points/scroll", False
+        while size := page_size if limit is None else min(page_size, limit):
+            page = self.call("POST", path, request | {"limit": size}, page_type)
+            offset = page["next_page_offset"]
+            if offset is not None and size != limit and not is_resolved:
+                # Most scrolls have one page, and so need no request for the aliases.
+                is_resolved = True
+                aliases = self.call("GET", "/aliases")["aliases"]
+                if owners := [a["collection_name"] for a in aliases if a["alias_name"] == name]:
+                    path = f"{collection_path(owners[0])}/points/scroll"
+                    continue
+            yield page
+            if offset is None:
+                return
+            request = request | {"offset": offset}
+            limit = limit and limit - len(page["points"])
+
     def create_collection(self, name, settings):
         """Creates the collection, unless an earlier attempt or another client has done so."""
         try:

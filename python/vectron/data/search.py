@@ -255,15 +255,9 @@ class Searcher:
     def scroll(self, filter, tenant, limit, with_vectors):
         """Returns a Hit for each point that matches, or for the first `limit` unless that is None."""
         request = {"filter": filter, "shard_key": tenant, "with_vector": with_vectors}
-        path = f"{collection_path(self._name)}/points/scroll"
-        hits, page_size = [], allowed_page_size(self._strict_mode, _PAGE_SIZE)
-        while size := page_size if limit is None else min(page_size, limit - len(hits)):
-            page = self._rest.call("POST", path, request | {"limit": size})
-            hits += (_hit(point, self._text_fields) for point in page["points"])
-            request["offset"] = page["next_page_offset"]
-            if request["offset"] is None:
-                break
-        return hits
+        page_size = allowed_page_size(self._strict_mode, _PAGE_SIZE)
+        pages = self._rest.scroll(self._name, request, page_size, limit)
+        return [_hit(point, self._text_fields) for page in pages for point in page["points"]]
 
     def _vector_queries(self, question, using, recall):
         query = {"text": question} if isinstance(question, str) else question
