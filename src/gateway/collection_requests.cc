@@ -14,8 +14,6 @@ namespace {
 
 Task<CollectionDetails> ReadCollectionDetails(Gateway* gateway, std::string name,
                                               Deadline deadline) {
-  // Limit the number of counted fields, because each count reads postings on every shard.
-  constexpr size_t kCountedFieldsMax = 32;
   // A count request waits until the payload index is built. If more than this many payloads are
   // still unindexed, skip the counts, so that clients polling the indexing progress do not wait.
   constexpr uint64_t kUnindexedCountMax = 10'000;
@@ -27,7 +25,6 @@ Task<CollectionDetails> ReadCollectionDetails(Gateway* gateway, std::string name
   const CollectionInfoWithStats& report = details.report;
   if (report.stats.unindexed_payload_count > kUnindexedCountMax) co_return std::move(details);
   for (const auto& field : report.info.payload_schema) {
-    if (details.indexed_counts.size() == kCountedFieldsMax) break;
     const auto counted = co_await AwaitCall<CountResult>([&](auto done) {
       gateway->Count(report.info.config.name, NonEmptyFieldFilter(field.first),
                      {.deadline = deadline, .catalog = report.catalog}, std::move(done));

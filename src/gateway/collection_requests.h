@@ -16,8 +16,8 @@ namespace vectron::gateway {
 struct CollectionDetails {
   CollectionInfoWithStats report;
   // For each payload field that has an index, the number of points with a value in that field.
-  // Fields may be missing from this map in three cases: the payload indexes are still being built,
-  // a shard failed to respond, or the collection has more than 32 payload indexes.
+  // Fields are missing while the payload indexes are being built, or if a shard has failed to
+  // respond.
   std::map<std::string, uint64_t, std::less<>> indexed_counts;
 };
 void DescribeCollection(Gateway* gateway, std::string name, Deadline deadline,

@@ -172,6 +172,15 @@ def test_a_text_query_warns_when_it_leaves_out_terms(shared_server):
     assert warnings_of(shared_server, route, query("item*")) == ["TOO_MANY_COMPLETIONS"]
 
 
+def test_collection_info_counts_the_points_of_every_index(shared_server):
+    fields = [f"f{number:02}" for number in range(34)]
+    _, path = create(shared_server, [dict.fromkeys(fields, 1)] * 2)
+    for field in fields:
+        shared_server.call("PUT", f"{path}/index", {"field_name": field, "field_schema": "integer"})
+    schema = shared_server.call("GET", path)["payload_schema"]
+    assert [schema[field]["points"] for field in fields] == [2] * len(fields)
+
+
 def test_a_grouped_query_warns_when_it_leaves_out_points(shared_server):
     name, path = create(shared_server, [{"g": i + 0.5, "k": i % 2} for i in range(5000)])
     route, body = path + "/points/query/groups", {"limit": 1, "group_size": 1}
