@@ -89,16 +89,22 @@ Status StatisticsCollector::AddIndexed(const index::Postings& postings,
   }
   index::NumberSet numbers = std::exchange(*unread, *unread & arrays);
   numbers -= arrays;
-  const index::PostingCounter counter(postings, index::LiveNumbers(), &numbers);
+  std::optional<index::PostingCounter> counter;
   const auto add = [&](const AggregationValue& value,
                        std::span<const index::SegmentList> lists) -> Status {
-    if (groups_.empty()) return total_.Add(spec_, value, counter.Count(lists));
+    if (groups_.empty()) return total_.Add(spec_, value, counter->Count(lists));
     const std::span<const index::Number> members = MembersOf(lists, numbers);
     for (const index::Number number : members) VECTRON_RETURN_IF_ERROR(AddToGroups(number, value));
     return total_.Add(spec_, value, members.size());
   };
-  return spec_.is_datetime ? ForEachValue(postings, scopes, kTimeTags, add)
-                           : ForEachValue(postings, scopes, kNumberTags, add);
+  // The order of the values does not matter, so the terms of the segments need not be merged.
+  for (const index::SegmentPtr& segment : postings.segments()) {
+    const index::Postings part({segment});
+    counter.emplace(part, index::LiveNumbers(), &numbers);
+    VECTRON_RETURN_IF_ERROR(spec_.is_datetime ? ForEachValue(part, scopes, kTimeTags, add)
+                                              : ForEachValue(part, scopes, kNumberTags, add));
+  }
+  return OkStatus();
 }
 
 Status StatisticsCollector::AddPayload(index::Number number, PayloadValue payload) {
