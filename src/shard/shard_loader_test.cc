@@ -285,6 +285,20 @@ TEST_F(UnloadingTest, LargeShardDefersSearchesAndVectorsUntilItFits) {
   ExpectEqualToModel();
 }
 
+TEST_F(UnloadingTest, AShardThatCanNeverBeLoadedDoesNotLookIndexedBeforeAnySearch) {
+  PinGraphs();
+  OpenFillAndUnload();
+  const ShardStats roomy = shard_->Stats();
+  ASSERT_EQ(roomy.unindexed_vector_count, 0u);
+  MemoryGovernor small(roomy.index_bytes, [] { return uint64_t{0}; });
+  ShardEnvironment environment = Environment();
+  environment.memory = &small;
+  Kill();
+  const ShardStats stats = Shard::Open(options_, environment).value()->Stats();
+  EXPECT_EQ(stats.indexed_vector_count, 0u);
+  EXPECT_EQ(stats.unindexed_vector_count, roomy.indexed_vector_count);
+}
+
 TEST_F(UnloadingTest, DeletesMakeAnUnloadedShardFit) {
   PinGraphs();
   options_.large_index_bytes = 1;

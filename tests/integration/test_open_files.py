@@ -51,8 +51,15 @@ def test_more_collections_than_fit_into_the_limit_take_turns(make_limited_server
             sockets.enter_context(socket.create_connection(("127.0.0.1", server.http_port), 5))
         search_all()
         assert open_file_count(server) < 256
+    # Unloading for memory stops on a disk that is low, but files must still be given back.
+    server.args.append(f"--disk-reserve-bytes={1 << 40}")
     server.restart()
+    assert (
+        server.http("PUT", f"{paths[0]}/points", {"points": [{"id": 0, "vector": [2.0] * 8}]})[0]
+        == 507
+    )
     search_all()
+    assert open_file_count(server) < 256
 
 
 def test_the_soft_limit_is_raised_to_the_hard_one(make_limited_server):
