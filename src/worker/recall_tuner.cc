@@ -1,7 +1,6 @@
 #include "worker/recall_tuner.h"
 
 #include <algorithm>
-#include <cmath>
 
 namespace vectron::worker {
 namespace {
@@ -24,9 +23,8 @@ index::Effort RecallTuner::Correct(const Scope& scope, index::Effort requested) 
   const Key key = KeyOf(scope, requested);
   MutexLock lock(mutex_);
   const auto found = states_.find(key);
-  if (found != states_.end() && found->second.level > 0)
-    requested.recall = 1 - std::ldexp(1 - requested.recall, -found->second.level);
-  return requested;
+  const int level = found != states_.end() ? found->second.level : 0;
+  return level > 0 ? requested.WithFewerMisses(1 << level) : requested;
 }
 
 void RecallTuner::Record(const Scope& scope, index::Effort requested, double recall,

@@ -28,6 +28,10 @@ struct Effort {
   double Recall(size_t k) const;
   // Returns an effort that is at least this one, and at least that of the beam width `width`.
   Effort AtLeast(uint32_t width, size_t k) const;
+  // Returns this effort with a recall target that allows `factor` times fewer misses.
+  Effort WithFewerMisses(double factor) const {
+    return {ef, recall == 0 ? 0 : 1 - (1 - recall) / factor, is_reference};
+  }
   // Returns the effort of a search against which the recall of this effort can be measured.
   Effort Reference(size_t k) const;
 

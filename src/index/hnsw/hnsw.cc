@@ -6,6 +6,7 @@
 #include <bit>
 #include <cmath>
 #include <cstring>
+#include <optional>
 #include <utility>
 
 #include "base/check.h"
@@ -98,6 +99,16 @@ Status ValidateOptions(const HnswOptions& options) {
     return InvalidArgument("unknown quantization");
   }
   return OkStatus();
+}
+
+// The StoppingRule was fitted to graphs with the default settings. A graph with fewer or worse
+// links improves more slowly, so the rule would end its searches too early. Returns by what factor
+// such a graph misses more neighbors. The exponents were fitted to text embeddings (ADR 97).
+double MissFactorOf(const HnswOptions& options) {
+  const HnswOptions defaults;
+  const double sparseness = static_cast<double>(defaults.m) / options.m;
+  const double narrowness = static_cast<double>(defaults.ef_construction) / options.ef_construction;
+  return std::max(sparseness, 1.0) * std::pow(std::max(narrowness, 1.0), 0.25);
 }
 
 HnswOptions WithTestConfig(HnswOptions options) {
@@ -352,9 +363,13 @@ std::function<bool(Slot slot, uint64_t sequence)> Hnsw::MakeSnapshotPinCheck() c
 }
 
 StatusOr<std::vector<Hit>> Hnsw::Search(std::span<const float> query,
-                                        const SearchOptions& options) const {
+                                        const SearchOptions& requested) const {
   VECTRON_RETURN_IF_ERROR(core_.space.Validate(query, "query"));
-  if (options.k == 0) return InvalidArgument("k is 0, but must be at least 1");
+  if (requested.k == 0) return InvalidArgument("k is 0, but must be at least 1");
+  std::optional<SearchOptions> corrected;
+  if (const double factor = requested.effort.ef == 0 ? MissFactorOf(core_.options) : 1; factor > 1)
+    corrected.emplace(requested).effort = requested.effort.WithFewerMisses(factor);
+  const SearchOptions& options = corrected.has_value() ? *corrected : requested;
   core_.vectors.RecordUse();
   ThreadScratch<SearchScratch> scratch;
   SlotFilter filter(options, core_.live, core_.labels);

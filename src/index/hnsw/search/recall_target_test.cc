@@ -2,6 +2,7 @@
 
 #include "index/common/search_trace.h"
 #include "index/testing/fixtures.h"
+#include "index/testing/synthetic_datasets.h"
 
 namespace vectron::index {
 namespace {
@@ -67,6 +68,19 @@ TEST_F(GraphRecallTargetTest, FilteredSearchesMeetTheTarget) {
   options.filter = [](Slot slot) { return slot % 3 == 0; };
   options.filter_plan = FilterPlan::kTwoHop;
   EXPECT_GE(Run(options, "hnsw_two_hop").recall, 0.93);
+}
+
+// The search of such a graph improves so slowly that few of its results look late.
+TEST_F(GraphRecallTargetTest, ACheaplyBuiltGraphMeetsTheTargetOnHardData) {
+  const auto data = testing::GenerateDataset("hubs", 8'000, 100, 1).value();
+  index_ = testing::MakeIndex(
+      {.dimension = static_cast<uint32_t>(data.dimension), .m = 6, .ef_construction = 16});
+  for (size_t i = 0; i < data.count(); ++i) ASSERT_TRUE(index_->Put(data.Row(i), i).ok());
+  testing::IndexAll(*index_);
+  for (size_t i = 0; i < 100; ++i)
+    queries_.emplace_back(data.Query(i).begin(), data.Query(i).end());
+  for (const double target : {0.8, 0.9, 0.95})
+    EXPECT_GE(Run({.effort = {.recall = target}}, "hnsw").recall, target - 0.02) << target;
 }
 
 TEST_F(GraphRecallTargetTest, EasySearchesStopEarly) {
