@@ -61,6 +61,7 @@ nav:
       - guides/python.md
       - guides/embedded.md
       - guides/writing-data.md
+      - guides/managing-collections.md
       - guides/folders.md
       - guides/search.md
       - guides/import-export.md

@@ -61,6 +61,16 @@ std::string DescribeRequest(const v1::ChangeClusterRequest& request) {
                          request.reshard().shard_count());
     case Request::kSetReadReplicas:
       return fmt::format("set read replicas of {}", request.set_read_replicas().collection());
+    case Request::kRenameCollection:
+      return fmt::format("rename collection {} to {}", request.rename_collection().collection(),
+                         request.rename_collection().new_name());
+    case Request::kUndeleteCollection: {
+      const v1::UndeleteCollection& change = request.undelete_collection();
+      return fmt::format("undelete collection {}{}{}", change.collection(),
+                         change.new_name().empty() ? "" : " as ", change.new_name());
+    }
+    case Request::kPurgeCollection:
+      return fmt::format("purge dropped collection {}", request.purge_collection().collection());
     case Request::kResumeExpiry:
       return request.resume_expiry().time_has_passed() ? "resume expiry after time has passed"
                                                        : "resume expiry";
@@ -99,6 +109,9 @@ struct ChangeDescriber {
   }
   std::string operator()(const cluster::PublishCollection& change) const {
     return fmt::format("publish restored collection {}", change.name);
+  }
+  std::string operator()(const cluster::CloneCollection& change) const {
+    return fmt::format("create the shards of clone {}", change.staging_name);
   }
 };
 

@@ -37,10 +37,10 @@ TEST(JwtTest, ConvertsTheClaims) {
       "value_exists":{"collection":"users","matches":[{"key":"name","value":"ada"}]}})"));
   ASSERT_TRUE(principal.ok()) << principal.status();
   EXPECT_EQ(principal->name, "jwt:ada");
-  EXPECT_EQ(principal->AccessTo("a"), Access::kRead);
-  EXPECT_EQ(principal->AccessTo("b"), Access::kWrite);
-  EXPECT_EQ(principal->AccessTo("c"), Access::kWrite);
-  EXPECT_EQ(principal->AccessTo("d"), Access::kNone);
+  EXPECT_EQ(principal->permissions.AccessTo("a"), Access::kRead);
+  EXPECT_EQ(principal->permissions.AccessTo("b"), Access::kWrite);
+  EXPECT_EQ(principal->permissions.AccessTo("c"), Access::kWrite);
+  EXPECT_EQ(principal->permissions.AccessTo("d"), Access::kNone);
   EXPECT_THAT(principal->index_admin_collections, ::testing::ElementsAre("b"));
   EXPECT_EQ(principal->required_point.value().collection, "users");
 }

@@ -33,12 +33,6 @@ struct Principal {
   // The name of a JWT claim that the server does not understand, and that may name a tenant.
   std::optional<std::string> unknown_claim = std::nullopt;
 
-  // `collection` must be the collection's real name, not an alias. Permissions never name aliases.
-  Access AccessTo(const std::string& collection) const {
-    const auto found = permissions.collections.find(collection);
-    return found == permissions.collections.end() ? permissions.global
-                                                  : std::max(permissions.global, found->second);
-  }
   Access HighestAccess() const {
     Access highest = permissions.global;
     for (const auto& [collection, access] : permissions.collections)

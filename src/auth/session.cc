@@ -9,6 +9,7 @@
 #include <variant>
 
 #include "auth/change_description.h"
+#include "base/logging.h"
 #include "base/sha256.h"
 #include "gateway/tenancy.h"
 #include "model/validation.h"
@@ -49,11 +50,10 @@ Session::Session(AccessControl* control, gateway::Gateway* gateway, Principal pr
     : control_(*control),
       gateway_(gateway),
       principal_(std::move(principal)),
+      peer_(auth_info.peer),
       trace_(control->options_.clock, auth_info.request_id, auth_info.traceparent),
       is_authenticated_(!principal_.required_point.has_value()) {
-  if (control_.options_.audit == nullptr) return;
-  operation_ = auth_info.operation;
-  peer_ = auth_info.peer;
+  if (control_.options_.audit != nullptr) operation_ = auth_info.operation;
 }
 
 void Session::FinishAuthentication(Deadline deadline, absl::AnyInvocable<void(Status)> done) {
@@ -120,7 +120,7 @@ Status Session::CheckGlobal(Access access) const {
 Status Session::CheckCollection(Access access, const std::string& collection,
                                 const std::string& name) const {
   VECTRON_RETURN_IF_ERROR(CheckIdentity());
-  if (principal_.AccessTo(collection) >= access) return OkStatus();
+  if (principal_.permissions.AccessTo(collection) >= access) return OkStatus();
   return MakeError(
       Reason::kPermissionDenied,
       fmt::format("the operation needs {} access to collection '{}'", AccessName(access), name));
@@ -139,6 +139,10 @@ Status Session::CheckChange(const cluster::ClusterChange& change) const {
     VECTRON_RETURN_IF_ERROR(check_manage(settings->from.config.name));
     return check_manage(settings->to.config.name);
   }
+  // Whoever may drop a collection may also erase it.
+  const auto* const request = std::get_if<v1::ChangeClusterRequest>(&change);
+  if (request != nullptr && request->has_purge_collection())
+    return check_manage(request->purge_collection().collection());
   return CheckGlobal(Access::kManage);
 }
 
@@ -276,8 +280,13 @@ bool Session::RecordDenial(std::string_view subject, const Status& status) {
 }
 
 void Session::RecordChange(std::string_view subject, const Status& outcome) {
-  if (RecordDenial(subject, outcome) || control_.options_.audit == nullptr) return;
-  control_.options_.audit->RecordChange(AuditEvent(subject), outcome);
+  if (RecordDenial(subject, outcome)) return;
+  if (AuditLog* const audit = control_.options_.audit)
+    return audit->RecordChange(AuditEvent(subject), outcome);
+  if (!always_records_changes_ || !(outcome.ok() || IsOutcomeUnknown(outcome))) return;
+  VECTRON_LOG_INFO("{} at {} asked to {}: {}",
+                   principal_.is_anonymous ? "a client" : principal_.name, peer_, subject,
+                   outcome.ok() ? "done" : "the outcome is unknown");
 }
 
 void Session::RecordQueued(std::string_view subject) {
@@ -326,6 +335,7 @@ void Session::CreateCollection(cluster::CollectionSettings settings, Deadline de
 
 void Session::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
   trace_.OnCall(Operation::kDropCollection);
+  AlwaysRecordChanges();
   done = WithChangeAudit("drop collection " + name, std::move(done));
   if (Status status = CheckCollection(Access::kManage, name, name); !status.ok())
     return done(status);
@@ -341,7 +351,7 @@ void Session::ListCollections(Deadline deadline,
                     StatusOr<std::vector<cluster::CollectionInfo>> infos) mutable {
         if (infos.ok()) {
           std::erase_if(*infos, [&self](const cluster::CollectionInfo& info) {
-            return self->principal_.AccessTo(info.config.name) == Access::kNone ||
+            return self->principal_.permissions.AccessTo(info.config.name) == Access::kNone ||
                    (self->tenant().has_value() && !info.config.is_multitenant);
           });
         }
@@ -557,6 +567,12 @@ void Session::ChangeCluster(cluster::ClusterChange change, Deadline deadline,
 
 void Session::SubmitChange(cluster::ClusterChange change, Deadline deadline,
                            Callback<uint64_t> done) {
+  const auto* const request = std::get_if<v1::ChangeClusterRequest>(&change);
+  if (request != nullptr ? request->has_rename_collection() || request->has_undelete_collection() ||
+                               request->has_purge_collection()
+                         : std::holds_alternative<cluster::ForceDropCollection>(change)) {
+    AlwaysRecordChanges();
+  }
   done = WithChangeAudit(DescribeChange(change), std::move(done));
   if (Status status = CheckChange(change); !status.ok()) return done(status);
   gateway_->ChangeCluster(std::move(change), deadline, std::move(done));

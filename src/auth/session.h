@@ -63,6 +63,9 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   Status RequireGlobalAccess(Access access);
   // Audits an administrative change that bypassed the gateway.
   void RecordChange(std::string_view subject, const Status& outcome);
+  // Has the request's changes written to the server's log if there is no audit log. For requests
+  // that make a collection appear or disappear under a name.
+  void AlwaysRecordChanges() { always_records_changes_ = true; }
   // See AuditLog::RecordQueued.
   void RecordQueued(std::string_view subject);
 
@@ -179,14 +182,15 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   AccessControl& control_;
   gateway::Gateway* const gateway_;  // May be null unless RequestAuthInfo::needs_gateway was set.
   const Principal principal_;
-  std::string operation_;  // operation_ and peer_ are set only if there is an audit log.
-  std::string peer_;
+  std::string operation_;  // Set only if there is an audit log.
+  const std::string peer_;
   gateway::RequestTrace trace_;
   Guard read_guard_{this, Access::kRead};
   Guard write_guard_{this, Access::kWrite};
   gateway::FallbackResolver fallbacks_;
 
   std::atomic<bool> is_authenticated_;
+  std::atomic<bool> always_records_changes_{false};
   std::atomic<bool> was_denied_{false};
   std::atomic<bool> is_tenant_administration_{false};
   Mutex mutex_;

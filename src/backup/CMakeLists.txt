@@ -3,6 +3,7 @@ vectron_library(vectron_backup
   SOURCES
     archive.cc
     backup_engine.cc
+    clone_collection.cc
     cluster_access.cc
     create_backup.cc
     directory_store.cc

@@ -9,6 +9,7 @@
 #include <optional>
 #include <utility>
 
+#include "backup/clone_collection.h"
 #include "backup/create_backup.h"
 #include "backup/directory_store.h"
 #include "backup/job_queue.h"
@@ -259,6 +260,18 @@ class BackupEngineImpl final : public BackupEngine {
       return OkStatus();
     };
     return jobs_.Submit(JobKind::kDelete, backup, "", run, std::move(done));
+  }
+
+  StatusOr<JobInfo> Clone(CloneOptions options, Callback<JobInfo> done) override {
+    VECTRON_RETURN_IF_ERROR(CheckServing());
+    VECTRON_RETURN_IF_ERROR(ValidateNewCollectionName(options.collection));
+    VECTRON_RETURN_IF_ERROR(Annotate(ValidateNewCollectionName(options.new_name), "the new name"));
+    const auto run = [this, options](Job* job) {
+      return CloneCollection(options, cluster_, options_.lease, job);
+    };
+    return jobs_.Submit(JobKind::kClone, {},
+                        fmt::format(" collection {} as {}", options.collection, options.new_name),
+                        run, std::move(done));
   }
 
   std::vector<JobInfo> Jobs() const override { return jobs_.All(); }

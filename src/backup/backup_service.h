@@ -4,6 +4,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "backup/manifest.h"
@@ -53,13 +54,21 @@ struct RestoreOptions {
   bool api_keys = false;  // Whether to restore the named API keys whose names are not in use.
 };
 
-enum class JobKind : uint8_t { kCreate, kRestore, kVerify, kDelete };
+struct CloneOptions {
+  std::string collection;  // A name or an alias.
+  std::string new_name;
+};
+
+enum class JobKind : uint8_t { kCreate, kRestore, kVerify, kDelete, kClone };
+// Returns "create", "restore" and so on.
+std::string_view JobKindName(JobKind kind);
+
 enum class JobState : uint8_t { kQueued, kRunning, kSucceeded, kFailed };
 
 struct JobInfo {
   std::string id;
   JobKind kind = JobKind::kCreate;
-  BackupRef backup;  // With the defaults filled in.
+  BackupRef backup;  // With the defaults filled in. Empty for a clone.
   JobState state = JobState::kQueued;
   Status error;       // OK unless the state is kFailed.
   std::string phase;  // What the job is doing, for display.
@@ -123,7 +132,7 @@ class BackupService {
 
   virtual std::vector<std::string> Targets() const = 0;
 
-  // Create, Restore, Verify and Delete queue a job and return its initial state, or OVERLOADED if
+  // The next five methods queue a job and return its initial state, or OVERLOADED if
   // too many jobs are queued. If a job was queued and `done` is not null, `done` receives the job's
   // final state, even if the job fails.
 
@@ -138,6 +147,10 @@ class BackupService {
   virtual StatusOr<JobInfo> Verify(BackupRef backup, Callback<JobInfo> done) = 0;
   // Deletes the backup, and then the files that no other backup uses.
   virtual StatusOr<JobInfo> Delete(BackupRef backup, Callback<JobInfo> done) = 0;
+  // Copies a collection within the cluster, without its aliases. The clone appears atomically, and
+  // has every write that was acknowledged before the call. It involves no target, and does not wait
+  // for the other kinds of job.
+  virtual StatusOr<JobInfo> Clone(CloneOptions options, Callback<JobInfo> done) = 0;
 
   // The unfinished and the most recently finished jobs since this node started, oldest first.
   virtual std::vector<JobInfo> Jobs() const = 0;

@@ -51,12 +51,16 @@ Status TransferBackoff::BackOffOrFail(const Status& last_error) const {
 }
 
 ShardTransfer::ShardTransfer(const ClusterAccess* cluster, Job* job, NodeId node, ShardId shard)
+    : ShardTransfer(cluster, job, node, cluster->runtime->NewSeed()) {
+  shard_ = shard;
+}
+
+ShardTransfer::ShardTransfer(const ClusterAccess* cluster, Job* job, NodeId node, uint64_t seed_id)
     : cluster_(*cluster),
       job_(*job),
       node_(node),
-      shard_(shard),
       worker_(cluster->find_worker(node)),
-      id_(cluster->runtime->NewSeed()) {}
+      id_(seed_id) {}
 
 ShardTransfer::~ShardTransfer() {
   if (worker_ == nullptr) return;
@@ -98,6 +102,18 @@ StatusOr<uint64_t> ShardTransfer::Import() {
   VECTRON_ASSIGN_OR_RETURN(const cluster::FileTransferResponse response,
                            Call(MakeRequest(TransferStep::kImport, kWholeShardTimeout)));
   return response.point_count;
+}
+
+Status ShardTransfer::BeginSeed(ShardId shard) {
+  shard_ = shard;
+  return Call(MakeRequest(TransferStep::kBeginSeed, kWholeShardTimeout)).status();
+}
+
+StatusOr<LogIndex> ShardTransfer::FinishSeed(LogIndex marker) {
+  cluster::FileTransferRequest request = MakeRequest(TransferStep::kFinishSeed, kChunkTimeout);
+  request.read.min_index = marker;
+  VECTRON_ASSIGN_OR_RETURN(const cluster::FileTransferResponse response, Call(std::move(request)));
+  return response.index;
 }
 
 cluster::FileTransferRequest ShardTransfer::MakeRequest(TransferStep step, Duration timeout) const {

@@ -61,6 +61,8 @@ class ShardTransfer {
  public:
   // `cluster` and `job` must outlive the transfer.
   ShardTransfer(const ClusterAccess* cluster, Job* job, NodeId node, ShardId shard);
+  // For the seeds of a clone, whose transfers have the same id on all nodes.
+  ShardTransfer(const ClusterAccess* cluster, Job* job, NodeId node, uint64_t seed_id);
   // Asks the worker to remove the transfer's files, without waiting.
   ~ShardTransfer();
   ShardTransfer(const ShardTransfer&) = delete;
@@ -75,6 +77,9 @@ class ShardTransfer {
   Status Write(const std::string& path, uint64_t offset, std::string_view data);
   // Returns the number of points.
   StatusOr<uint64_t> Import();
+  Status BeginSeed(ShardId shard);
+  // Returns the last log entry that the seed includes.
+  StatusOr<LogIndex> FinishSeed(LogIndex marker);
 
  private:
   cluster::FileTransferRequest MakeRequest(cluster::FileTransferRequest::Step step,
@@ -84,7 +89,7 @@ class ShardTransfer {
   const ClusterAccess& cluster_;
   Job& job_;
   const NodeId node_;
-  const ShardId shard_;
+  ShardId shard_;
   cluster::WorkerApi* const worker_;
   const uint64_t id_;
 };

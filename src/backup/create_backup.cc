@@ -74,10 +74,10 @@ StatusOr<ShardExport> ExportFromAnyReplica(const ClusterAccess& cluster,
 Status CheckVectorFieldsUnchanged(const ClusterAccess& cluster, const cluster::CollectionInfo& info,
                                   Job* job) {
   VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster.ReadMap(job));
-  const auto current = map->collections.find(info.config.name);
-  if (current == map->collections.end() || current->second.id != info.id) return OkStatus();
+  const cluster::CollectionInfo* const current = map->FindSame(info.config.name, info.id);
+  if (current == nullptr) return OkStatus();
   const std::vector<VectorConfig>& before = info.config.vectors;
-  const std::vector<VectorConfig>& now = current->second.config.vectors;
+  const std::vector<VectorConfig>& now = current->config.vectors;
   const auto is_same = [](const VectorConfig& a, const VectorConfig& b) {
     return a.name == b.name && a.added_version == b.added_version;
   };
@@ -96,11 +96,9 @@ StatusOr<ShardExport> ExportShard(const ClusterAccess& cluster,
   const TransferBackoff backoff(cluster.runtime, job);
   while (true) {
     VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster.ReadMap(job));
-    const auto current = map->collections.find(collection.config.name);
-    if (current == map->collections.end() || current->second.id != collection.id) {
-      return CollectionNotFound(collection.config.name);
-    }
-    const std::vector<cluster::ShardInfo>& shards = current->second.shards;
+    const auto* const current = map->FindSame(collection.config.name, collection.id);
+    if (current == nullptr) return CollectionNotFound(collection.config.name);
+    const std::vector<cluster::ShardInfo>& shards = current->shards;
     const auto shard = std::partition_point(
         shards.begin(), shards.end(), [hash](const auto& info) { return info.range.last < hash; });
     StatusOr<ShardExport> exported = ExportFromAnyReplica(cluster, collection.config, *shard, job);

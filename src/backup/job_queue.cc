@@ -14,7 +14,9 @@ constexpr size_t kQueuedJobsMax = 32;
 // from the history.
 constexpr size_t kJobHistoryMax = 128;
 
-const char* JobKindLabel(JobKind kind) {
+}  // namespace
+
+std::string_view JobKindName(JobKind kind) {
   switch (kind) {
     case JobKind::kCreate:
       return "create";
@@ -24,11 +26,11 @@ const char* JobKindLabel(JobKind kind) {
       return "verify";
     case JobKind::kDelete:
       return "delete";
+    case JobKind::kClone:
+      return "clone";
   }
   return "unknown";
 }
-
-}  // namespace
 
 JobQueue::JobQueue(Runtime* runtime, MetricsRegistry* metrics)
     : runtime_(*runtime),
@@ -39,12 +41,13 @@ JobQueue::JobQueue(Runtime* runtime, MetricsRegistry* metrics)
               .Register(*metrics)),
       pool_(runtime, {.name = "backup",
                       .queue_length_max = kQueuedJobsMax,
-                      .priority = ThreadPriority::kBackground}) {
+                      .priority = ThreadPriority::kBackground}),
+      clone_pool_(runtime, {.name = "clone", .queue_length_max = kQueuedJobsMax}) {
   // Create all series at zero, so that alerts on increase() see the first increment.
   for (const JobKind kind :
-       {JobKind::kCreate, JobKind::kRestore, JobKind::kVerify, JobKind::kDelete}) {
+       {JobKind::kCreate, JobKind::kRestore, JobKind::kVerify, JobKind::kDelete, JobKind::kClone}) {
     for (const char* result : {"succeeded", "failed"}) {
-      finished_jobs_counter_.Add({{"kind", JobKindLabel(kind)}, {"result", result}});
+      finished_jobs_counter_.Add({{"kind", std::string(JobKindName(kind))}, {"result", result}});
     }
   }
 }
@@ -56,8 +59,11 @@ StatusOr<JobInfo> JobQueue::Submit(JobKind kind, BackupRef backup, std::string_v
   info.kind = kind;
   info.backup = std::move(backup);
   info.phase = "queued";
-  info.description = fmt::format("job {}: {} backup {} in target {}{}", info.id, JobKindLabel(kind),
-                                 info.backup.name, info.backup.target, details);
+  info.description = fmt::format("job {}: {}", info.id, JobKindName(kind));
+  if (kind != JobKind::kClone)
+    info.description +=
+        fmt::format(" backup {} in target {}", info.backup.name, info.backup.target);
+  info.description += details;
   const auto job = std::make_shared<Job>(&runtime_, info);
   auto task = [this, job, run = std::move(run),
                done = std::make_shared<Callback<JobInfo>>(std::move(done))] {
@@ -66,7 +72,7 @@ StatusOr<JobInfo> JobQueue::Submit(JobKind kind, BackupRef backup, std::string_v
   };
   MutexLock lock(mutex_);
   if (stopping_) return MakeError(Reason::kShuttingDown, "the node is shutting down");
-  if (!pool_.TrySubmit(std::move(task))) {
+  if (!(kind == JobKind::kClone ? clone_pool_ : pool_).TrySubmit(std::move(task))) {
     return MakeError(Reason::kOverloaded,
                      fmt::format("{} backup jobs are already queued on this node", kQueuedJobsMax),
                      {{"retry_after_ms", "1000"}});
@@ -90,11 +96,10 @@ void JobQueue::Run(Job* job, const std::function<Status(Job*)>& run) {
   }
   const JobInfo job_info = job->info();
   const char* const result = status.ok() ? "succeeded" : "failed";
-  finished_jobs_counter_.Add({{"kind", JobKindLabel(job_info.kind)}, {"result", result}})
+  finished_jobs_counter_
+      .Add({{"kind", std::string(JobKindName(job_info.kind))}, {"result", result}})
       .Increment();
-  const std::string summary = fmt::format("backup: job {} to {} '{}' in target '{}' {}",
-                                          job_info.id, JobKindLabel(job_info.kind),
-                                          job_info.backup.name, job_info.backup.target, result);
+  const std::string summary = fmt::format("backup: {} {}", job_info.description, result);
   if (status.ok()) {
     VECTRON_LOG_INFO("{}", summary);
   } else {
@@ -130,6 +135,7 @@ void JobQueue::Stop() {
     for (const std::shared_ptr<Job>& job : jobs_) job->Cancel();
   }
   pool_.Stop();
+  clone_pool_.Stop();
 }
 
 }  // namespace vectron::backup

@@ -19,7 +19,7 @@
 namespace vectron::backup {
 
 // Runs jobs, such as backups and restores, one at a time and in order on a low-priority thread.
-// Keeps a history of recent jobs. Thread-safe.
+// Clones, which are short, have a thread of their own. Keeps a history of recent jobs. Thread-safe.
 class JobQueue {
  public:
   // `runtime` and `metrics` must outlive the queue.
@@ -43,7 +43,9 @@ class JobQueue {
   mutable Mutex mutex_;
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   std::deque<std::shared_ptr<Job>> jobs_ ABSL_GUARDED_BY(mutex_);
-  ThreadPool pool_;  // Declared last because its tasks use the other members.
+  // Declared last because their tasks use the other members.
+  ThreadPool pool_;
+  ThreadPool clone_pool_;
 };
 
 }  // namespace vectron::backup

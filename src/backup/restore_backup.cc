@@ -35,21 +35,6 @@ struct RestorePlan {
   std::string expiry_warning = {};
 };
 
-// Detects a name conflict early. Otherwise, the restore would fail only in its last step, Publish.
-Status CheckNameIsFree(const std::string& name, bool replace, const cluster::ClusterMap& map) {
-  VECTRON_RETURN_IF_ERROR(ValidateNewCollectionName(name));
-  if (!replace && map.collections.contains(name)) {
-    return MakeError(
-        Reason::kCollectionExists,
-        fmt::format("collection '{}' already exists: replace it, or choose another name", name));
-  }
-  for (const auto& [owner, info] : map.collections) {
-    if (!std::binary_search(info.aliases.begin(), info.aliases.end(), name)) continue;
-    return InvalidArgument(fmt::format("'{}' is an alias of collection '{}'", name, owner));
-  }
-  return OkStatus();
-}
-
 Status CheckSameVectors(const CollectionConfig& restored, const CollectionConfig& existing) {
   const auto is_restored = [&](const VectorConfig& field) {
     const VectorConfig* const other = FindVectorField(restored.vectors, field.name);

@@ -58,7 +58,37 @@ StatusOr<size_t> CountMissingVoters(const cluster::ClusterStatus& status, const 
                                voter_count, alive_count));
 }
 
+// Returns how many of the collection's first replicas are not serving yet, or have no leader.
+StatusOr<size_t> CountUnopenedReplicas(const cluster::ClusterStatus& status,
+                                       const std::string& name) {
+  VECTRON_RETURN_IF_ERROR(CountMissingVoters(status, name, /*voter_count=*/0).status());
+  size_t count = 0;
+  for (const v1::GroupStatus& group : status.groups()) {
+    if (group.collection() != name) continue;
+    for (const v1::GroupStatus::Replica& replica : group.replicas()) {
+      count += replica.state() == v1::MEMBER_STATE_MEMBER &&
+               (replica.applied_index() == 0 || !group.has_leader_node_id());
+    }
+  }
+  return count;
+}
+
 }  // namespace
+
+Status CheckNameIsFree(const std::string& name, bool replace, const cluster::ClusterMap& map) {
+  VECTRON_RETURN_IF_ERROR(ValidateNewCollectionName(name));
+  if (!replace && map.collections.contains(name)) {
+    return MakeError(
+        Reason::kCollectionExists,
+        fmt::format("collection '{}' already exists: drop or replace it, or choose another name",
+                    name));
+  }
+  for (const auto& [owner, info] : map.collections) {
+    if (!std::binary_search(info.aliases.begin(), info.aliases.end(), name)) continue;
+    return InvalidArgument(fmt::format("'{}' is an alias of collection '{}'", name, owner));
+  }
+  return OkStatus();
+}
 
 StagingCollection::StagingCollection(const ClusterAccess* cluster, Job* job)
     : cluster_(*cluster), job_(*job), name_(MakeStagingName(cluster->runtime->NewSeed())) {}
@@ -71,13 +101,29 @@ StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Create(
     cluster->placement->CreateCollection(std::move(settings), cluster->CallDeadline(),
                                          std::move(done));
   }));
-  staging->renewal_.emplace(
-      cluster->runtime, PeriodicTask::Options{"restore-lease", lease / 6}, [self = staging.get()] {
-        const Status renewed = self->RenewLease();
-        if (!renewed.ok())
-          VECTRON_LOG_DEBUG("backup: cannot renew a lease: {}", renewed.ToString());
-      });
+  staging->HoldLease(lease);
   return staging;
+}
+
+StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Clone(
+    const ClusterAccess* cluster, Job* job, cluster::CloneCollection change, Duration lease) {
+  std::unique_ptr<StagingCollection> staging(new StagingCollection(cluster, job));
+  const std::string& name = change.staging_name = staging->name_;
+  VECTRON_RETURN_IF_ERROR(staging->ApplyChange(change));
+  staging->HoldLease(lease);
+  VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster->ReadMap(job));
+  if (!map->collections.contains(name)) return CollectionNotFound(name);
+  staging->info_ = map->collections.at(name);
+  VECTRON_RETURN_IF_ERROR(staging->WaitFor(
+      [&](const cluster::ClusterStatus& status) { return CountUnopenedReplicas(status, name); }));
+  return staging;
+}
+
+void StagingCollection::HoldLease(Duration lease) {
+  renewal_.emplace(cluster_.runtime, PeriodicTask::Options{"restore-lease", lease / 6}, [this] {
+    const Status renewed = RenewLease();
+    if (!renewed.ok()) VECTRON_LOG_DEBUG("backup: cannot renew a lease: {}", renewed.ToString());
+  });
 }
 
 StagingCollection::~StagingCollection() {
@@ -209,7 +255,8 @@ void StagingReaper::Run() {
           if (found == (*map)->collections.end() || found->second.attributes.metadata != metadata) {
             return;
           }
-          VECTRON_LOG_WARN("backup: dropping '{}', left by an interrupted restore", expired);
+          VECTRON_LOG_WARN("backup: dropping '{}', left by an interrupted restore or clone",
+                           expired);
           placement->DropCollection(expired, deadline, [](const auto&) {});
         });
   }

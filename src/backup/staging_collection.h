@@ -14,7 +14,10 @@
 
 namespace vectron::backup {
 
-// The hidden collection that a restore fills and then publishes (see IsStagingName). This object
+// Detects a name conflict early. Otherwise, a job would fail only in its last step, Publish.
+Status CheckNameIsFree(const std::string& name, bool replace, const cluster::ClusterMap& map);
+
+// The hidden collection that a restore or a clone fills and publishes (IsStagingName). This object
 // holds a lease on the collection, which a background thread renews by changing the collection's
 // metadata. If the process dies, the metadata stops changing, and a StagingReaper drops the
 // collection. The methods block. Not thread-safe.
@@ -24,6 +27,11 @@ class StagingCollection {
   static StatusOr<std::unique_ptr<StagingCollection>> Create(const ClusterAccess* cluster, Job* job,
                                                              cluster::CollectionSettings settings,
                                                              Duration lease);
+  // Like Create, but the shards start from seeds. Fills in `change.staging_name`, and returns once
+  // no replica needs its seed any more.
+  static StatusOr<std::unique_ptr<StagingCollection>> Clone(const ClusterAccess* cluster, Job* job,
+                                                            cluster::CloneCollection change,
+                                                            Duration lease);
   // Drops the collection, without waiting, unless it was published.
   ~StagingCollection();
 
@@ -43,6 +51,7 @@ class StagingCollection {
  private:
   StagingCollection(const ClusterAccess* cluster, Job* job);
   Status ApplyChange(const cluster::ClusterChange& change);
+  void HoldLease(Duration lease);
   Status RenewLease();
   // Polls the cluster's status until `count_left` returns 0. Fails if it keeps returning errors, or
   // its result does not fall for long.

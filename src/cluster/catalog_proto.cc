@@ -67,7 +67,7 @@ VECTRON_MAP_PROTO(cluster::ShardReplica, internal::placement::Replica) {
 }
 
 VECTRON_MAP_PROTO(cluster::ShardInfo, internal::placement::Shard) {
-  VECTRON_FIELDS(id, replicas, read_replicas, start_index);
+  VECTRON_FIELDS(id, replicas, read_replicas, start_index, seed_id);
   VECTRON_FIELDS_OF(value.range, first, last);
   VECTRON_FIELDS_OF(value.epoch, version, conf_version);
   VECTRON_FIELD(fence_by_name, value.fence.min_version_by_name);
@@ -96,6 +96,13 @@ VECTRON_MAP_PROTO(cluster::CollectionInfo, internal::placement::Collection) {
                                    sources.end(), has_id);
     io.Require(first != value.shards.end(), "resharding");
   }
+}
+
+VECTRON_MAP_PROTO(cluster::DroppedCollection::Record, internal::placement::DropRecord) {
+  VECTRON_FIELDS(dropped_at_ms, point_count, size_bytes);
+}
+VECTRON_MAP_PROTO(cluster::DroppedCollection, internal::placement::DroppedCollection) {
+  VECTRON_FIELDS(collection, record);
 }
 
 VECTRON_MAP_PROTO(cluster::PlacementGroup, internal::placement::PlacementGroup) {
@@ -158,6 +165,13 @@ VECTRON_MAP_PROTO(ApiKey, internal::placement::ApiKey) {
 VECTRON_MAP_PROTO(cluster::PublishCollection, internal::placement::PublishCollection) {
   VECTRON_FIELDS(staging_name, id, name, aliases, replace);
   VECTRON_FIELDS_OF(value.attributes, metadata, strict_mode, declared, policies);
+}
+
+VECTRON_MAP_PROTO(cluster::CloneCollection::Shard, internal::placement::CloneCollection::Shard) {
+  VECTRON_FIELDS(source, start_index, nodes);
+}
+VECTRON_MAP_PROTO(cluster::CloneCollection, internal::placement::CloneCollection) {
+  VECTRON_FIELDS(source, staging_name, seed_id, shards);
 }
 
 }  // namespace vectron

@@ -23,6 +23,8 @@ namespace vectron {
 VECTRON_DECLARE_PROTO(cluster::CollectionSettings, internal::placement::CollectionSettings);
 VECTRON_DECLARE_PROTO(cluster::ShardReplica, internal::placement::Replica);
 VECTRON_DECLARE_PROTO(cluster::CollectionInfo, internal::placement::Collection);
+VECTRON_DECLARE_PROTO(cluster::DroppedCollection::Record, internal::placement::DropRecord);
+VECTRON_DECLARE_PROTO(cluster::DroppedCollection, internal::placement::DroppedCollection);
 VECTRON_DECLARE_PROTO(cluster::PlacementGroup, internal::placement::PlacementGroup);
 VECTRON_DECLARE_PROTO(cluster::Tombstone, internal::placement::Tombstone);
 VECTRON_DECLARE_PROTO(cluster::StoreGeneration, internal::placement::StoreGeneration);
@@ -36,6 +38,7 @@ VECTRON_DECLARE_PROTO(cluster::AliasChange, internal::placement::AliasChange);
 VECTRON_DECLARE_PROTO(cluster::ChangeAliases, internal::placement::ChangeAliases);
 VECTRON_DECLARE_PROTO(ApiKey, internal::placement::ApiKey);
 VECTRON_DECLARE_PROTO(cluster::PublishCollection, internal::placement::PublishCollection);
+VECTRON_DECLARE_PROTO(cluster::CloneCollection, internal::placement::CloneCollection);
 // These types have more than one message.
 void ToProto(const HashRange& range, internal::placement::HashRange* out);
 void ToProto(const cluster::NodeInfo& node, internal::placement::RegisterNode* out);

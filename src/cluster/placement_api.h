@@ -66,8 +66,12 @@ struct ShardInfo {
   Fence fence = {};
   // Raft learners. One is kJoining until it has caught up, and then kMember. None is kLeaving.
   std::vector<ShardReplica> read_replicas = {};
-  // The log starts after this index. It is nonzero exactly if a resharding has created the shard.
+  // The log starts after this index. It is nonzero if a resharding has created the shard, or the
+  // shard has a `seed_id`.
   LogIndex start_index = {};
+  // Nonzero while the shard belongs to the staging collection of a clone. Its first replicas then
+  // start from the files that the transfer with this id has prepared (see CloneCollection).
+  uint64_t seed_id = 0;
 
   // The copies of a shard are `replicas`, followed by `read_replicas`.
   size_t copy_count() const { return replicas.size() + read_replicas.size(); }
@@ -167,6 +171,22 @@ struct CollectionInfo {
   bool operator==(const CollectionInfo&) const = default;
 };
 
+// A collection that was dropped, but can still be undeleted (ADR 107). Its replicas are closed, and
+// nothing else in the cluster takes notice of it.
+struct DroppedCollection {
+  struct Record {
+    int64_t dropped_at_ms = 0;  // By the clock that expiry uses.
+    uint64_t point_count = 0;
+    uint64_t size_bytes = 0;  // On disk, of one replica of each shard.
+
+    bool operator==(const Record&) const = default;
+  };
+  CollectionInfo collection;
+  Record record;
+
+  bool operator==(const DroppedCollection&) const = default;
+};
+
 enum class NodeState : uint8_t { kUp = 1, kDraining = 2, kRemoved = 3 };
 
 // The roles that a node runs.
@@ -239,6 +259,17 @@ struct ClusterMap {
   std::vector<Tombstone> tombstones;  // Kept until their nodes confirm the deletion.
   ClusterVersion cluster_version = kClusterVersionMin;  // Decides which features are enabled.
   StringMap<ApiKey> api_keys = {};                      // Keyed by ApiKey::secret_hash.
+  std::vector<DroppedCollection> dropped = {};          // In the order of their drops.
+
+  // Returns the collection with this id, or null if it was dropped. `name` is a name that it had.
+  const CollectionInfo* FindSame(const std::string& name, CollectionId id) const {
+    const auto found = collections.find(name);
+    if (found != collections.end() && found->second.id == id) return &found->second;
+    for (const auto& entry : collections) {
+      if (entry.second.id == id) return &entry.second;
+    }
+    return nullptr;
+  }
 };
 using ClusterMapPtr = std::shared_ptr<const ClusterMap>;
 
@@ -285,6 +316,16 @@ struct ReplicaReport {
 using TimeRecord = internal::TimeRecord;
 // The longest time with all machines off after which expiry resumes without an operator.
 inline constexpr std::chrono::days kDowntimeMax{45};
+
+// Returns what the trusted time was `age_ms` before it was `now_ms`. Corrections of a slow clock do
+// not count as time that has passed.
+inline int64_t TrustedTimeBefore(const TimeRecord& record, int64_t now_ms, int64_t age_ms) {
+  int64_t time_ms = now_ms - age_ms;
+  for (auto step = record.steps().rbegin(); step != record.steps().rend(); ++step) {
+    if (time_ms < step->to_ms()) time_ms -= step->size_ms();
+  }
+  return time_ms;
+}
 
 // What a node has for data. All zero if it is unknown.
 struct NodeResources {
@@ -531,7 +572,7 @@ struct RevokeApiKey {
 
   bool operator==(const RevokeApiKey&) const = default;
 };
-// Completes a restore. A backup is restored into a temporary staging collection (IsStagingName).
+// Completes a restore or a clone, which has filled a temporary staging collection (IsStagingName).
 // This change atomically renames that collection, sets its attributes, and adds each alias in
 // `aliases` that is not already in use. Idempotent. Errors: COLLECTION_NOT_FOUND,
 // COLLECTION_EXISTS, INVALID_ARGUMENT.
@@ -546,12 +587,32 @@ struct PublishCollection {
   bool operator==(const PublishCollection&) const = default;
 };
 
+// Creates the staging collection of a clone (ADR 108), with the source's settings and payload
+// indexes. Replicas of the source must have prepared its files, the *seeds*, with
+// FileTransferRequest::Step::kFinishSeed. Idempotent. Errors: COLLECTION_NOT_FOUND, UNAVAILABLE if
+// the source's shards or their nodes have changed, LIMIT_EXCEEDED, TOO_MANY_SHARDS.
+struct CloneCollection {
+  struct Shard {
+    ShardId source;
+    LogIndex start_index;       // The last entry of the source's log that the seeds include.
+    std::vector<NodeId> nodes;  // Those that have a seed.
+
+    bool operator==(const Shard&) const = default;
+  };
+  CollectionId source;
+  std::string staging_name;
+  uint64_t seed_id = 0;
+  std::vector<Shard> shards;  // In the order of CollectionInfo::shards.
+
+  bool operator==(const CloneCollection&) const = default;
+};
+
 // An admin command. A call returns once the placement driver has committed the command to its Raft
 // log. The cluster then carries out the command, and ClusterStatus shows the progress.
 // v1::ChangeClusterRequest has the commands that concern nodes and replicas.
 using ClusterChange = std::variant<v1::ChangeClusterRequest, SetPayloadIndex, ChangeSettings,
                                    ChangeAliases, ForceDropCollection, ForceChangeAliases,
-                                   CreateApiKey, RevokeApiKey, PublishCollection>;
+                                   CreateApiKey, RevokeApiKey, PublishCollection, CloneCollection>;
 
 // The placement driver's interface for workers and gateways. placement::Placement implements it in
 // process, and a gRPC stub implements it for remote nodes. Thread-safe.

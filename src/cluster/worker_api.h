@@ -171,6 +171,7 @@ struct AggregationResponse {
 struct AppendMarkerRequest {
   ShardRoute route;
   Deadline deadline = kNoDeadline;
+  uint64_t seed_id = 0;  // If nonzero, the transfer whose kBeginSeed step waits for this marker.
 };
 
 struct AppendMarkerResult {
@@ -222,9 +223,13 @@ struct FileTransferRequest {
     // one that the shard has ever had.
     kImport = 5,
     kEnd = 6,  // Ends the transfer and discards its files.
+    // Starts the seed of a clone's replica (see CloneCollection). It will hold this replica's data
+    // as of the first marker that has the transfer's id. A transfer may have seeds of many shards.
+    kBeginSeed = 7,
+    kFinishSeed = 8,  // Waits for the marker at `read.min_index`, and completes the seed.
   };
   ShardRoute route;          // Only `route.shard` is used.
-  ReadOptions read;          // Only the deadline and the cancellation flag apply.
+  ReadOptions read;          // `consistency` is ignored.
   uint64_t transfer_id = 0;  // A random id that the caller chooses.
   Step step = Step::kEnd;
   std::string path = {};
@@ -236,6 +241,7 @@ struct FileTransferResponse {
   uint64_t point_count = 0;      // For kExport and kImport.
   std::vector<ShardFile> files;  // For kExport.
   std::string data;              // For kRead. Empty at the end of the file.
+  LogIndex index = {};           // For kFinishSeed: the last log entry that the seed includes.
 };
 
 // A batch of a resharding's feed (model/resharding.h), from the leader of a source to that of a

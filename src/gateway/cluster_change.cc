@@ -72,6 +72,17 @@ Status Normalize(v1::ChangeClusterRequest* request) {
       return CheckNode(request->remove_placement_member().node_id());
     case Request::kRecoverShard:
       return CheckShard(request->recover_shard().shard_id());
+    case Request::kRenameCollection:
+      VECTRON_RETURN_IF_ERROR(ValidateNewCollectionName(request->rename_collection().collection()));
+      return Annotate(ValidateNewCollectionName(request->rename_collection().new_name()),
+                      "the new name");
+    case Request::kUndeleteCollection:
+      VECTRON_RETURN_IF_ERROR(ValidateCollectionName(request->undelete_collection().collection()));
+      if (request->undelete_collection().new_name().empty()) return OkStatus();
+      return Annotate(ValidateNewCollectionName(request->undelete_collection().new_name()),
+                      "the new name");
+    case Request::kPurgeCollection:
+      return ValidateCollectionName(request->purge_collection().collection());
     case Request::kResumeExpiry:
       return OkStatus();
     case Request::CHANGE_NOT_SET:
@@ -88,6 +99,10 @@ Status Normalize(cluster::ForceDropCollection* change) {
 // final name. Clients may not request it directly.
 Status Normalize(cluster::PublishCollection*) {
   return InvalidArgument("only a restore can publish a collection");
+}
+
+Status Normalize(cluster::CloneCollection*) {
+  return InvalidArgument("only a job can create the shards of a clone");
 }
 
 Status Normalize(cluster::SetPayloadIndex* change) {

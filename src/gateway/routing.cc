@@ -37,8 +37,9 @@ CollectionView FindCollectionInMap(cluster::ClusterMapPtr map, std::string_view 
 
 CollectionView FindSameCollection(cluster::ClusterMapPtr map,
                                   const cluster::CollectionInfo& collection) {
-  CollectionView view = FindCollectionInMap(std::move(map), collection.config.name);
-  return view && view->id == collection.id ? view : CollectionView();
+  const cluster::CollectionInfo* const info =
+      map == nullptr ? nullptr : map->FindSame(collection.config.name, collection.id);
+  return info == nullptr ? CollectionView() : CollectionView{std::move(map), info};
 }
 
 CollectionView WithShardsOf(const CollectionView& collection, const CollectionView& newer,

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -34,6 +35,12 @@ struct Permissions {
   std::map<std::string, Access> collections = {};
   // Confines the credential to this tenant of multi-tenant collections. Incompatible with kManage.
   std::optional<std::string> tenant = std::nullopt;
+
+  // `collection` must be the collection's real name, not an alias.
+  Access AccessTo(const std::string& collection) const {
+    const auto found = collections.find(collection);
+    return found == collections.end() ? global : std::max(global, found->second);
+  }
 
   bool operator==(const Permissions&) const = default;
 };

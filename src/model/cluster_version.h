@@ -41,6 +41,9 @@ inline constexpr Feature kPagedFacets{3, "facets in pages"};
 inline constexpr Feature kSymbolTerms{3, "words with symbols in the default analyzer"};
 inline constexpr Feature kCodeTokenizer{3, "the tokenizer 'code'"};
 inline constexpr Feature kNestedIndexes{3, "the option 'nested' of a payload index"};
+inline constexpr Feature kRename{3, "renaming a collection"};
+inline constexpr Feature kUndelete{3, "keeping dropped collections"};
+inline constexpr Feature kClone{3, "cloning a collection"};
 inline constexpr Feature kEmptiedSources{2, "recovery of a lost source of a resharding"};
 
 // Use this to choose between an old and a new format or behavior.

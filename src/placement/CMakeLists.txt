@@ -9,6 +9,7 @@ vectron_library(vectron_placement
     commands.cc
     divergence.cc
     driver.cc
+    dropped_collections.cc
     fenced_change.cc
     fencing.cc
     group_client.cc
@@ -42,6 +43,7 @@ if(VECTRON_BUILD_TESTS)
       cluster_change_test.cc
       collection_plan_test.cc
       divergence_test.cc
+      dropped_collections_test.cc
       fencing_test.cc
       lag_meter_test.cc
       liveness_test.cc

@@ -129,6 +129,52 @@ StatusOr<AdminPlan> PlanChange(const cluster::ForceDropCollection& change,
   return AdminPlan{commands::DropCollection(change.name)};
 }
 
+StatusOr<AdminPlan> PlanChange(const v1::RenameCollection& change, const ClusterView& view) {
+  VECTRON_RETURN_IF_ERROR(RequireFeature(kRename, view.catalog().cluster_version));
+  return AdminPlan{commands::RenameCollection(change.collection(), change.new_name())};
+}
+
+// Returns the dropped collections that had `name`, and have `id` unless it is 0, oldest first.
+StatusOr<std::vector<const cluster::CollectionInfo*>> FindDropped(const ClusterView& view,
+                                                                  const std::string& name,
+                                                                  uint64_t id) {
+  std::vector<const cluster::CollectionInfo*> found;
+  for (const cluster::DroppedCollection& dropped : view.catalog().dropped) {
+    const cluster::CollectionInfo& info = dropped.collection;
+    if (info.config.name == name && (id == 0 || info.id.value() == id)) found.push_back(&info);
+  }
+  if (!found.empty()) return found;
+  return MakeError(Reason::kCollectionNotFound,
+                   fmt::format("no dropped collection '{}'{} is kept", name,
+                               id == 0 ? "" : fmt::format(" with id {}", id)));
+}
+
+StatusOr<AdminPlan> PlanChange(const v1::UndeleteCollection& change, const ClusterView& view) {
+  VECTRON_ASSIGN_OR_RETURN(const auto found, FindDropped(view, change.collection(), change.id()));
+  const std::string& name = change.new_name().empty() ? change.collection() : change.new_name();
+  AdminPlan plan{commands::UndeleteCollection(found.back()->id, name)};
+  for (const cluster::ShardInfo* shard : found.back()->AllShards()) {
+    for (const cluster::ShardReplica& replica : shard->Copies())
+      plan.added_replicas.push_back(replica.node);
+  }
+  return plan;
+}
+
+StatusOr<AdminPlan> PlanChange(const v1::PurgeCollection& change, const ClusterView& view) {
+  VECTRON_ASSIGN_OR_RETURN(const auto found, FindDropped(view, change.collection(), change.id()));
+  pb::UpdateReplicas update;
+  for (const cluster::CollectionInfo* info : found) update.add_purged(info->id.value());
+  return AdminPlan{commands::UpdateReplicas(std::move(update))};
+}
+
+StatusOr<AdminPlan> PlanChange(const cluster::CloneCollection& change, const ClusterView& view) {
+  VECTRON_RETURN_IF_ERROR(RequireFeature(kClone, view.catalog().cluster_version));
+  AdminPlan plan{commands::CloneCollection(change)};
+  for (const cluster::CloneCollection::Shard& shard : change.shards)
+    plan.added_replicas.insert(plan.added_replicas.end(), shard.nodes.begin(), shard.nodes.end());
+  return plan;
+}
+
 StatusOr<AdminPlan> PlanChange(const cluster::ChangeAliases& change, const ClusterView&) {
   return AdminPlan{commands::ChangeAliases(change)};
 }
@@ -302,6 +348,12 @@ StatusOr<AdminPlan> PlanChange(const v1::ChangeClusterRequest& request, const Cl
       return PlanReshard(request.reshard(), view);
     case Request::kSetReadReplicas:
       return PlanChange(request.set_read_replicas(), view);
+    case Request::kRenameCollection:
+      return PlanChange(request.rename_collection(), view);
+    case Request::kUndeleteCollection:
+      return PlanChange(request.undelete_collection(), view);
+    case Request::kPurgeCollection:
+      return PlanChange(request.purge_collection(), view);
     case Request::kResumeExpiry:  // It does not concern the catalog. See Timekeeper::Resume.
     case Request::CHANGE_NOT_SET:
       break;

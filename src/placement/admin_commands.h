@@ -20,6 +20,8 @@ struct AdminPlan {
   std::optional<Pin> pin = {};
   // If true, `command` is only a first step. Plan again after it is applied.
   bool is_partial = false;
+  // If `command` adds a collection, the node of each of its replicas.
+  std::vector<NodeId> added_replicas = {};
 };
 
 // Names a Raft group in a message to the operator.

@@ -426,13 +426,36 @@ StatusOr<CommandResult> Apply(const pb::CreateCollection& command, int64_t time_
   return result;
 }
 
-CommandResult DropIfExists(const std::string& name, Catalog* catalog) {
-  const auto found = catalog->collections.find(name);
-  if (found == catalog->collections.end()) return CommandResult{0, catalog->map_version};
-  for (const cluster::ShardInfo* shard : found->second.AllShards()) AddTombstones(*shard, catalog);
-  const CommandResult result{found->second.id.value(), ++catalog->map_version};
-  catalog->collections.erase(found);
+// Drops the collection `name` as a part of `command`, which says whether it is kept.
+CommandResult DropIfExists(const std::string& name, const Command& command, Catalog* catalog) {
+  auto entry = catalog->collections.extract(name);
+  if (entry.empty()) return CommandResult{0, catalog->map_version};
+  cluster::CollectionInfo& info = entry.mapped();
+  const CommandResult result{info.id.value(), ++catalog->map_version};
+  if (!command.has_keep_dropped()) {
+    for (const cluster::ShardInfo* shard : info.AllShards()) AddTombstones(*shard, catalog);
+    return result;
+  }
+  AbortResharding(&info, catalog);
+  info.pending_change_scope = FenceScope::kNone;
+  catalog->dropped.push_back(
+      {std::move(info), *FromProto<cluster::DroppedCollection::Record>(command.keep_dropped())});
   return result;
+}
+
+auto FindDropped(uint64_t id, Catalog* catalog) {
+  return std::find_if(catalog->dropped.begin(), catalog->dropped.end(),
+                      [id](const auto& dropped) { return dropped.collection.id.value() == id; });
+}
+
+// Returns false if there is no such dropped collection.
+bool Purge(uint64_t id, Catalog* catalog) {
+  const auto found = FindDropped(id, catalog);
+  if (found == catalog->dropped.end()) return false;
+  for (const cluster::ShardInfo* shard : found->collection.AllShards())
+    AddTombstones(*shard, catalog);
+  catalog->dropped.erase(found);
+  return true;
 }
 
 // Adds to `info` the candidate aliases that are valid and whose names are not taken by a collection
@@ -448,8 +471,114 @@ void AddAvailableAliases(const std::vector<std::string>& candidates, const Catal
   std::sort(info->aliases.begin(), info->aliases.end());
 }
 
-StatusOr<CommandResult> Apply(const pb::PublishCollection& message, Catalog* catalog) {
-  VECTRON_ASSIGN_OR_RETURN(const auto command, FromProto<cluster::PublishCollection>(message));
+// Checks that `info`, which may have been dropped, can take the name `name`.
+Status CheckCanTakeName(const cluster::CollectionInfo& info, const std::string& name,
+                        const Catalog& catalog) {
+  VECTRON_RETURN_IF_ERROR(ValidateNewCollectionName(name));
+  for (const auto& [other_name, other] : catalog.collections) {
+    if (other_name == name) {
+      return MakeError(Reason::kCollectionExists,
+                       fmt::format("collection '{}' already exists: choose another name", name));
+    }
+    if (other.id != info.id && std::binary_search(other.aliases.begin(), other.aliases.end(), name))
+      return InvalidArgument(fmt::format("'{}' is an alias of collection '{}'", name, other_name));
+  }
+  for (const auto& [key_name, key] : catalog.api_keys) {
+    if (key.permissions.AccessTo(name) <= key.permissions.AccessTo(info.config.name)) continue;
+    return InvalidArgument(fmt::format(
+        "API key '{0}' has more access to the name '{1}' than to '{2}', so the new name would "
+        "expose "
+        "the collection to it: revoke the key, or replace it with one that has that access to both",
+        key_name, name, info.config.name));
+  }
+  return OkStatus();
+}
+
+// Adds `info` to the catalog under `name`, with those of its aliases that are free.
+CommandResult AddUnderName(cluster::CollectionInfo info, const std::string& name,
+                           Catalog* catalog) {
+  info.config.name = name;
+  // The shards' fences stay raised, and so reject the maps in which they have the former name.
+  info.pending_change_scope = FenceScope::kNone;
+  const std::vector<std::string> aliases = std::exchange(info.aliases, {});
+  cluster::CollectionInfo& added = catalog->collections[name] = std::move(info);
+  AddAvailableAliases(aliases, *catalog, &added);
+  SettleProvisionalReplication(catalog);
+  return {added.id.value(), ++catalog->map_version};
+}
+
+const cluster::CollectionInfo* FindById(CollectionId id, const Catalog& catalog) {
+  for (const auto& [name, info] : catalog.collections) {
+    if (info.id == id) return &info;
+  }
+  return nullptr;
+}
+
+StatusOr<CommandResult> Apply(const pb::RenameCollection& command, Catalog* catalog) {
+  const auto found = catalog->collections.find(command.collection());
+  if (found == catalog->collections.end()) return CollectionNotFound(command.collection());
+  VECTRON_RETURN_IF_ERROR(CheckCanTakeName(found->second, command.new_name(), *catalog));
+  return AddUnderName(std::move(catalog->collections.extract(found).mapped()), command.new_name(),
+                      catalog);
+}
+
+StatusOr<CommandResult> Apply(const pb::UndeleteCollection& command, Catalog* catalog) {
+  const auto found = FindDropped(command.id(), catalog);
+  if (found == catalog->dropped.end())
+    return MakeError(Reason::kCollectionNotFound,
+                     "the collection was purged or undeleted meanwhile");
+  VECTRON_RETURN_IF_ERROR(CheckCanTakeName(found->collection, command.name(), *catalog));
+  cluster::CollectionInfo info = std::move(found->collection);
+  catalog->dropped.erase(found);
+  return AddUnderName(std::move(info), command.name(), catalog);
+}
+
+StatusOr<CommandResult> Apply(const pb::CloneCollection& message, int64_t time_ms,
+                              Catalog* catalog) {
+  VECTRON_ASSIGN_OR_RETURN(const auto command, FromProto<cluster::CloneCollection>(message));
+  if (!IsStagingName(command.staging_name) || command.seed_id == 0)
+    return InvalidArgument("a clone needs a staging name and seeds");
+  if (const auto found = catalog->collections.find(command.staging_name);
+      found != catalog->collections.end()) {
+    return CommandResult{found->second.id.value(), catalog->map_version};  // a retry
+  }
+  const cluster::CollectionInfo* const source = FindById(command.source, *catalog);
+  if (source == nullptr)
+    return MakeError(Reason::kCollectionNotFound, "the collection was dropped");
+  ShardPlacements placements;
+  for (const auto& shard : message.shards()) *placements.Add()->mutable_nodes() = shard.nodes();
+  const auto is_copy = [](const cluster::ShardInfo& shard, const auto& copy) {
+    return shard.id == copy.source && copy.start_index != LogIndex();
+  };
+  if (!std::equal(source->shards.begin(), source->shards.end(), command.shards.begin(),
+                  command.shards.end(), is_copy) ||
+      !CheckPlacements(placements, source->config, *catalog).ok()) {
+    return MakeError(Reason::kUnavailable, "the collection's shards or their nodes have changed");
+  }
+  cluster::CollectionInfo info{.id = catalog->next_collection,
+                               .config = source->config,
+                               .created_at_ms = time_ms,
+                               .payload_schema = source->payload_schema};
+  catalog->next_collection = CollectionId(info.id.value() + 1);
+  info.config.name = command.staging_name;
+  for (int i = 0; i < placements.size(); ++i) {
+    const cluster::ShardInfo& original = source->shards[i];
+    cluster::ShardInfo& shard =
+        info.shards.emplace_back(AllocateShard(info.id, original.range, placements[i], catalog));
+    shard.epoch.version = original.epoch.version;
+    // If a seed lacks a change of the vector fields, the shard makes it with this fence.
+    shard.fence = original.fence;
+    shard.start_index = command.shards[i].start_index;
+    shard.seed_id = command.seed_id;
+  }
+  const CommandResult result{info.id.value(), ++catalog->map_version};
+  catalog->collections.emplace(command.staging_name, std::move(info));
+  return result;
+}
+
+StatusOr<CommandResult> Publish(const Command& message, Catalog* catalog) {
+  VECTRON_ASSIGN_OR_RETURN(const auto command,
+                           FromProto<cluster::PublishCollection>(message.publish_collection()));
   VECTRON_RETURN_IF_ERROR(ValidateNewCollectionName(command.name));
   VECTRON_RETURN_IF_ERROR(cluster::ValidateAttributes(command.attributes));
   const auto existing = catalog->collections.find(command.name);
@@ -473,7 +602,11 @@ StatusOr<CommandResult> Apply(const pb::PublishCollection& message, Catalog* cat
   info.config.name = command.name;
   info.attributes = command.attributes;
   info.aliases = exists ? existing->second.aliases : std::vector<std::string>();
-  DropIfExists(command.name, catalog);
+  for (cluster::ShardInfo& shard : info.shards) {
+    // As after a restore, the log alone does not hold the shard's points.
+    if (std::exchange(shard.seed_id, 0) != 0) shard.start_index = {};
+  }
+  DropIfExists(command.name, message, catalog);
   const auto published = catalog->collections.emplace(command.name, std::move(info)).first;
   AddAvailableAliases(command.aliases, *catalog, &published->second);
   SettleProvisionalReplication(catalog);
@@ -819,6 +952,7 @@ StatusOr<CommandResult> Apply(const pb::UpdateReplicas& command, Catalog* catalo
   uint64_t applied_count = 0;
   for (const pb::ReplicaChange& change : command.changes())
     applied_count += ApplyReplicaChange(change, catalog) ? 1 : 0;
+  for (const uint64_t id : command.purged()) applied_count += Purge(id, catalog) ? 1 : 0;
   for (const pb::BeginResharding& begin : command.begun())
     has_updates |= StartResharding(begin, catalog);
   for (const pb::AdvanceResharding& advance : command.advanced())
@@ -882,6 +1016,7 @@ void CopyMapFields(const Catalog& newer, Catalog* catalog) {
   catalog->map_version = std::max(catalog->map_version, newer.map_version);
   catalog->cluster_version = std::max(catalog->cluster_version, newer.cluster_version);
   catalog->collections = newer.collections;
+  catalog->dropped = newer.dropped;
   catalog->nodes = newer.nodes;
   catalog->placement = newer.placement;
   catalog->tombstones = newer.tombstones;
@@ -889,14 +1024,14 @@ void CopyMapFields(const Catalog& newer, Catalog* catalog) {
 }
 
 // Advances every id counter past the highest id in use, plus a safety gap. The gap covers the ids
-// of dropped objects, which a cluster map does not contain.
+// of deleted objects, which a cluster map does not contain.
 void AdvanceIdCounters(Catalog* catalog) {
   const auto raise = [](auto* next, auto used) { *next = std::max(*next, used); };
   for (const auto& [node, info] : catalog->nodes) raise(&catalog->next_node, node);
   for (const ShardReplica& replica : catalog->placement.replicas) {
     raise(&catalog->next_replica, replica.replica);
   }
-  for (const auto& [name, info] : catalog->collections) {
+  const auto raise_beyond = [&](const cluster::CollectionInfo& info) {
     raise(&catalog->next_collection, info.id);
     for (const cluster::ShardInfo* shard : info.AllShards()) {
       raise(&catalog->next_shard, shard->id);
@@ -904,7 +1039,10 @@ void AdvanceIdCounters(Catalog* catalog) {
         raise(&catalog->next_replica, replica.replica);
       }
     }
-  }
+  };
+  for (const auto& [name, info] : catalog->collections) raise_beyond(info);
+  for (const cluster::DroppedCollection& dropped : catalog->dropped)
+    raise_beyond(dropped.collection);
   catalog->next_node = NodeId(catalog->next_node.value() + kRecoveryNodeIdGap);
   catalog->next_collection = CollectionId(catalog->next_collection.value() + kRecoveryIdGap);
   catalog->next_shard = ShardId(catalog->next_shard.value() + kRecoveryIdGap);
@@ -1021,9 +1159,15 @@ StatusOr<CommandResult> ApplyBody(const Command& command, Catalog* catalog) {
     case Command::kCreateCollection:
       return Apply(command.create_collection(), command.time_ms(), catalog);
     case Command::kDropCollection:
-      return DropIfExists(command.drop_collection().name(), catalog);
+      return DropIfExists(command.drop_collection().name(), command, catalog);
+    case Command::kRenameCollection:
+      return Apply(command.rename_collection(), catalog);
+    case Command::kUndeleteCollection:
+      return Apply(command.undelete_collection(), catalog);
+    case Command::kCloneCollection:
+      return Apply(command.clone_collection(), command.time_ms(), catalog);
     case Command::kPublishCollection:
-      return Apply(command.publish_collection(), catalog);
+      return Publish(command, catalog);
     case Command::kChangeSettings:
       return Apply(command.change_settings(), catalog);
     case Command::kChangeAliases:
@@ -1119,6 +1263,7 @@ cluster::ClusterMapPtr MakeClusterMap(const Catalog& catalog) {
   map->collections.reserve(catalog.collections.size());
   for (const auto& [name, info] : catalog.collections) map->collections.emplace(name, info);
   for (const auto& [node, info] : catalog.nodes) map->nodes.push_back(info);
+  map->dropped = catalog.dropped;
   map->placement = catalog.placement;
   map->tombstones.assign(catalog.tombstones.begin(), catalog.tombstones.end());
   for (const auto& [name, key] : catalog.api_keys) map->api_keys.emplace(key.secret_hash, key);
@@ -1137,6 +1282,7 @@ Catalog CatalogFromMap(const cluster::ClusterMap& map) {
   catalog.cluster_version = map.cluster_version;
   catalog.collections.insert(map.collections.begin(), map.collections.end());
   for (const NodeInfo& info : map.nodes) catalog.nodes.emplace(info.node, info);
+  catalog.dropped = map.dropped;
   catalog.placement = map.placement;
   catalog.tombstones.insert(map.tombstones.begin(), map.tombstones.end());
   for (const auto& [hash, key] : map.api_keys) catalog.api_keys.emplace(key.name, key);

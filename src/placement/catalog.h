@@ -4,6 +4,7 @@
 #include <map>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "base/error.h"
 #include "base/ids.h"
@@ -34,7 +35,8 @@ struct Catalog {
   ShardId next_shard = kFirstShardId;
   ReplicaId next_replica{1};  // one counter for all Raft groups
   std::map<std::string, cluster::CollectionInfo> collections;
-  std::map<NodeId, cluster::NodeInfo> nodes;  // includes removed nodes, which cannot rejoin
+  std::vector<cluster::DroppedCollection> dropped;  // in the order of their drops
+  std::map<NodeId, cluster::NodeInfo> nodes;        // includes removed nodes, which cannot rejoin
   cluster::PlacementGroup placement;
   // The desired size of the placement group; 0 means kPlacementSizeDefault.
   uint32_t placement_size = 0;
@@ -79,7 +81,7 @@ using FenceVersions = std::map<std::string, uint64_t>;
 
 struct CommandResult {
   // The id of the registered node or of the created or dropped collection, or the number of replica
-  // changes applied; 0 if none.
+  // changes and purges applied; 0 if none.
   uint64_t id = 0;
   uint64_t map_version = 0;  // the first version that reflects the command
 

@@ -19,7 +19,7 @@ void MapPlacementSize(auto& io, auto& value, auto& message) {
 
 VECTRON_MAP_PROTO(placement::Catalog, internal::placement::Catalog) {
   VECTRON_FIELDS(cluster_id, map_version, cluster_version, next_node, next_collection, next_shard,
-                 next_replica, placement, tombstones, generations);
+                 next_replica, placement, tombstones, generations, dropped);
   MapPlacementSize(io, value, VECTRON_SUBMESSAGE(placement));
   VECTRON_KEYED_FIELD(collections, value.collections, config.name);
   VECTRON_KEYED_FIELD(nodes, value.nodes, node);
@@ -56,7 +56,15 @@ Status NormalizeStoredIndex(PayloadIndex* index) {
   return NormalizePayloadIndex(index).ok() ? OkStatus() : Malformed("payload index");
 }
 
-Status CheckStoredCollection(cluster::CollectionInfo* stored) {
+Status CheckReplicaNodesExist(const std::vector<cluster::ShardReplica>& replicas,
+                              const Catalog& catalog) {
+  for (const cluster::ShardReplica& replica : replicas) {
+    if (!catalog.nodes.contains(replica.node)) return Malformed("list of nodes");
+  }
+  return OkStatus();
+}
+
+Status CheckStoredCollection(cluster::CollectionInfo* stored, const Catalog& catalog) {
   cluster::CollectionInfo& info = *stored;
   VECTRON_RETURN_IF_ERROR(
       Annotate(ValidateCollectionConfig(info.config), "a stored collection is malformed"));
@@ -64,17 +72,11 @@ Status CheckStoredCollection(cluster::CollectionInfo* stored) {
   for (auto& [field, index] : info.payload_schema) {
     VECTRON_RETURN_IF_ERROR(NormalizeStoredIndex(&index));
   }
+  for (const cluster::ShardInfo* shard : info.AllShards())
+    VECTRON_RETURN_IF_ERROR(CheckReplicaNodesExist(shard->Copies(), catalog));
   std::vector<HashRange> ranges;
   for (const cluster::ShardInfo& shard : info.shards) ranges.push_back(shard.range);
   return IsPartitionOf(ranges, {}) ? OkStatus() : Malformed("list of shards");
-}
-
-Status CheckReplicaNodesExist(const std::vector<cluster::ShardReplica>& replicas,
-                              const Catalog& catalog) {
-  for (const cluster::ShardReplica& replica : replicas) {
-    if (!catalog.nodes.contains(replica.node)) return Malformed("list of nodes");
-  }
-  return OkStatus();
 }
 
 // Tries the conversions that applying `command` needs, such as those from integers to enums.
@@ -107,6 +109,9 @@ Status CheckValues(const Command& command) {
       return CatalogFromProto(command.recover_placement().newer()).status();
     case Command::kRegisterNode:
     case Command::kDropCollection:
+    case Command::kRenameCollection:
+    case Command::kUndeleteCollection:
+    case Command::kCloneCollection:
     case Command::kPublishCollection:
     case Command::kChangeAliases:
     case Command::kSetReplicationFactor:
@@ -167,12 +172,10 @@ StatusOr<Catalog> CatalogFromProto(const pb::Catalog& in) {
   Catalog catalog;
   if (const Status read = FromProto(in, &catalog); !read.ok()) return AsCorruption(read);
   VECTRON_RETURN_IF_ERROR(CheckReplicaNodesExist(catalog.placement.replicas, catalog));
-  for (auto& [name, info] : catalog.collections) {
-    VECTRON_RETURN_IF_ERROR(CheckStoredCollection(&info));
-    for (const cluster::ShardInfo* shard : info.AllShards()) {
-      VECTRON_RETURN_IF_ERROR(CheckReplicaNodesExist(shard->Copies(), catalog));
-    }
-  }
+  for (auto& [name, info] : catalog.collections)
+    VECTRON_RETURN_IF_ERROR(CheckStoredCollection(&info, catalog));
+  for (cluster::DroppedCollection& dropped : catalog.dropped)
+    VECTRON_RETURN_IF_ERROR(CheckStoredCollection(&dropped.collection, catalog));
   return catalog;
 }
 

@@ -66,6 +66,26 @@ Command DropCollection(const std::string& name) {
   return command;
 }
 
+Command RenameCollection(const std::string& collection, const std::string& new_name) {
+  Command command;
+  command.mutable_rename_collection()->set_collection(collection);
+  command.mutable_rename_collection()->set_new_name(new_name);
+  return command;
+}
+
+Command UndeleteCollection(CollectionId id, const std::string& name) {
+  Command command;
+  command.mutable_undelete_collection()->set_id(id.value());
+  command.mutable_undelete_collection()->set_name(name);
+  return command;
+}
+
+Command CloneCollection(const cluster::CloneCollection& change) {
+  Command command;
+  ToProto(change, command.mutable_clone_collection());
+  return command;
+}
+
 Command PublishCollection(const cluster::PublishCollection& change) {
   Command command;
   ToProto(change, command.mutable_publish_collection());

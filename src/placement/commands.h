@@ -25,6 +25,9 @@ Command SetNodeState(NodeId node, cluster::NodeState state, uint64_t map_version
 // Collections.
 Command CreateCollection(const cluster::CollectionSettings& settings, const Placements& placements);
 Command DropCollection(const std::string& name);
+Command RenameCollection(const std::string& collection, const std::string& new_name);
+Command UndeleteCollection(CollectionId id, const std::string& name);
+Command CloneCollection(const cluster::CloneCollection& change);
 Command PublishCollection(const cluster::PublishCollection& change);
 Command ChangeSettings(const cluster::ChangeSettings& change);
 Command ChangeAliases(const cluster::ChangeAliases& change);

@@ -5,16 +5,19 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <functional>
 #include <system_error>
 #include <utility>
 
 #include "base/check.h"
 #include "base/logging.h"
 #include "base/runtime.h"
+#include "cluster/catalog_proto.h"
 #include "consensus/membership_plan.h"
 #include "placement/admin_commands.h"
 #include "placement/cluster_status.h"
 #include "placement/commands.h"
+#include "placement/dropped_collections.h"
 #include "placement/labels.h"
 
 namespace vectron::placement {
@@ -393,6 +396,17 @@ void Driver::RunScheduler() {
   if (plan.placement_leader.has_value()) {
     environment_.host->TransferLeadership(kPlacementGroup, *plan.placement_leader);
   }
+  for (const auto& [collection, reason] :
+       PlanPurges(view, timekeeper_.CutoffMs(options_.dropped_retention, Now()))) {
+    plan.update.add_purged(collection->id.value());
+    const std::string text = fmt::format("placement: purging the dropped collection '{}' (id {})",
+                                         collection->config.name, collection->id.value());
+    if (reason.empty()) {
+      VECTRON_LOG_INFO("{}", text);
+    } else {
+      VECTRON_LOG_WARN("{} early, because {}", text, reason);
+    }
+  }
   if (plan.update.ByteSizeLong() == 0) return;
   LogMembershipChanges(view, plan.update);
   LogReshardings(plan.update);
@@ -507,12 +521,8 @@ StatusOr<std::optional<Command>> Driver::PlanCreation(const cluster::CollectionS
   if (existing != catalog.collections.end()) {
     return CollectionExistsError(settings.config, existing->second.config);
   }
-  VECTRON_RETURN_IF_ERROR(CheckLeader());  // only the leader tracks liveness
-  if (catalog.collections.size() >= options_.collection_count_max) {
-    return MakeError(Reason::kLimitExceeded,
-                     fmt::format("the cluster has reached its limit of {} collections",
-                                 catalog.collections.size()));
-  }
+  VECTRON_RETURN_IF_ERROR(CheckLeader());                        // only the leader tracks liveness
+  VECTRON_RETURN_IF_ERROR(CheckRoomForCollection(catalog, {}));  // The plan checks its replicas.
   VECTRON_RETURN_IF_ERROR(RequireIndexSettings(settings, catalog));
   CollectionConfig config = settings.config;
   if (config.replication_factor == 0) {
@@ -553,6 +563,43 @@ Task<bool> Driver::RunDrop(std::string name, Deadline deadline) {
   co_return result.id != 0;
 }
 
+void Driver::KeepDroppedCollection(Command* command) const {
+  if (!command->has_drop_collection() && !command->publish_collection().replace()) return;
+  const std::string& name = command->has_drop_collection() ? command->drop_collection().name()
+                                                           : command->publish_collection().name();
+  const CatalogPtr catalog = machine_->Current();
+  const auto found = catalog->collections.find(name);
+  if (found == catalog->collections.end() || IsStagingName(name) ||
+      options_.dropped_retention == Duration::zero() ||
+      !IsEnabled(kUndelete, catalog->cluster_version)) {
+    return;
+  }
+  // The heartbeats that confirmed the fence have brought the time and the final sizes.
+  const auto record = PlanKeeping(found->second, MakeView(*catalog),
+                                  timekeeper_.LatestMs(Now()).value_or(command->time_ms()));
+  if (record.has_value()) return ToProto(*record, command->mutable_keep_dropped());
+  VECTRON_LOG_WARN(
+      "placement: collection '{}' cannot be undeleted, because a node is short of disk space",
+      name);
+}
+
+Status Driver::CheckRoomForCollection(const Catalog& catalog,
+                                      const std::vector<NodeId>& nodes) const {
+  if (catalog.collections.size() >= options_.collection_count_max) {
+    return MakeError(Reason::kLimitExceeded,
+                     fmt::format("the cluster has reached its limit of {} collections",
+                                 catalog.collections.size()));
+  }
+  if (nodes.empty()) return OkStatus();
+  const ClusterView view = MakeView(catalog);
+  for (const ClusterView::Node& node : view.nodes()) {
+    const auto count = static_cast<size_t>(std::count(nodes.begin(), nodes.end(), node.info->node));
+    if (count > 0 && node.replica_count + count > options_.replicas_per_worker_max)
+      return TooManyShardsError(scheduler_options_);
+  }
+  return OkStatus();
+}
+
 Task<CommandResult> Driver::CommitFenced(Command command, CatalogPtr catalog, FenceMode mode,
                                          Deadline deadline) {
   // Wait for fences for at most 3/4 of the remaining time, so that there is time left to commit the
@@ -566,7 +613,8 @@ Task<CommandResult> Driver::CommitFenced(Command command, CatalogPtr catalog, Fe
                           std::move(enforced));
     CompletePendingBy(until);
   };
-  return CommitFencedChange({environment_.runtime, client_.get(), std::move(await_fences)},
+  return CommitFencedChange({environment_.runtime, client_.get(), std::move(await_fences),
+                             std::bind_front(&Driver::KeepDroppedCollection, this)},
                             std::move(command), std::move(catalog), deadline);
 }
 
@@ -617,10 +665,13 @@ Task<uint64_t> Driver::RunAdminCommand(cluster::ClusterChange change, Deadline d
     if (!plan->command.has_value())
       co_return co_await FinishAdminCommand(plan->pin, catalog->map_version, deadline);
 
+    if (!plan->added_replicas.empty())
+      VECTRON_CO_RETURN_IF_ERROR(CheckRoomForCollection(*catalog, plan->added_replicas));
     // If one of these commands has no effect (result id 0), the catalog changed after it was
     // planned.
-    const bool retry_if_noop =
-        !plan->command->update_replicas().changes().empty() || plan->command->has_drop_collection();
+    const pb::UpdateReplicas& update = plan->command->update_replicas();
+    const bool retry_if_noop = !update.changes().empty() || !update.purged().empty() ||
+                               plan->command->has_drop_collection();
     Command command = WithTimestamp(*std::move(plan->command));
     const StatusOr<CommandResult> result =
         co_await CommitFenced(std::move(command), std::move(catalog), mode, deadline);
@@ -762,6 +813,7 @@ void Driver::GetStatus(Deadline deadline, Callback<cluster::ClusterStatus> done)
     const Plan plan = MakePlan(view, scheduler_options_, pins_.Active(Now()));
     cluster::ClusterStatus status = DescribeCluster(view, plan, liveness_, lags_, Now());
     AddExpiryAdvice(view, timekeeper_.Describe(Now()), &status);
+    ListDropped(**catalog, options_.dropped_retention, &status);
     respond(std::move(status));
   });
 }

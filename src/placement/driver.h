@@ -134,6 +134,10 @@ class Driver final : public Placement {
   StatusOr<std::optional<Command>> PlanCreation(const cluster::CollectionSettings& settings,
                                                 const Catalog& catalog, Deadline deadline);
   Task<bool> RunDrop(std::string name, Deadline deadline);
+  // If `command` drops or replaces a collection, has it kept so that it can be undeleted.
+  void KeepDroppedCollection(Command* command) const;
+  // Checks the limits for another collection, which has a replica on each of `nodes`.
+  Status CheckRoomForCollection(const Catalog& catalog, const std::vector<NodeId>& nodes) const;
   // Proposes `command`. If it needs fences, first waits until the affected shards reject requests
   // based on an older cluster map (see CommitFencedChange).
   Task<CommandResult> CommitFenced(Command command, CatalogPtr catalog, FenceMode mode,

@@ -71,6 +71,7 @@ Task<CommandResult> CommitFencedChange(FencedChangeEnvironment environment, Comm
     }
 
     Command fenced = commands::WithEnforcedFences(command, enforced);
+    environment.complete_command(&fenced);
     const StatusOr<CommandResult> result = co_await client.Propose(std::move(fenced), deadline);
     if (IsStaleEpoch(result.status())) continue;
     if (!result.ok() || plan.reconfigured_collection.empty()) co_return result;

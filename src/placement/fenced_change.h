@@ -14,6 +14,8 @@ struct FencedChangeEnvironment {
   // Waits until the shards of the given collections enforce their fences. For the errors, see
   // PendingChanges::AddFenceWait.
   std::function<void(FenceScopes, Callback<FenceVersions>)> await_fences;
+  // May add to the command just before it is proposed, once the shards have enforced the fences.
+  std::function<void(Command*)> complete_command = [](Command*) {};
 };
 
 // Commits one change to the catalog (the cluster's metadata) linearizably (docs/adr/0048). Each

@@ -47,6 +47,8 @@ struct PlacementOptions {
   // rejects requests based on an older cluster map (see fencing.h). This is how long a change waits
   // for that confirmation from a shard that has no leader.
   std::chrono::milliseconds fence_timeout{5000};
+  // How long a dropped collection can be undeleted. With 0, its data is deleted at once.
+  std::chrono::seconds dropped_retention{0};
   size_t watcher_count_max = 4096;  // pending WatchMap calls
   // In-flight collection creates, drops and admin commands.
   size_t pending_change_count_max = 1024;

@@ -560,6 +560,13 @@ Status NoWorkersError(const ClusterView& view) {
 
 }  // namespace
 
+Status TooManyShardsError(const SchedulerOptions& options) {
+  return MakeError(
+      Reason::kTooManyShards,
+      fmt::format("the collection would exceed the limit of {} shard replicas per worker",
+                  options.replicas_per_worker_max));
+}
+
 size_t AchievableReplicaCount(size_t desired, size_t available_count) {
   if (available_count >= desired) return desired;
   return available_count % 2 == 0 && available_count > 0 ? available_count - 1 : available_count;
@@ -610,11 +617,8 @@ StatusOr<std::vector<std::vector<NodeId>>> PlanCollectionPlacement(
     while (selected.size() < size) selected.push_back(*selector.Select(shard, selected));
     placements.push_back(WithLeaderFirst(view, selected, &leader_counts));
     for (const size_t node : selected) {
-      if (selector.replica_count(node) <= options.replicas_per_worker_max) continue;
-      return MakeError(
-          Reason::kTooManyShards,
-          fmt::format("the collection would exceed the limit of {} shard replicas per worker",
-                      options.replicas_per_worker_max));
+      if (selector.replica_count(node) > options.replicas_per_worker_max)
+        return TooManyShardsError(options);
     }
   }
   return placements;

@@ -91,6 +91,8 @@ StatusOr<std::vector<std::vector<NodeId>>> PlanCollectionPlacement(const Collect
                                                                    const ClusterView& view,
                                                                    const SchedulerOptions& options);
 
+Status TooManyShardsError(const SchedulerOptions& options);
+
 // Returns the ids of a new shard's `nodes`, which are indexes into view.nodes(). The first becomes
 // its first leader, so that is the best node for it, given each node's number of leaders.
 std::vector<NodeId> WithLeaderFirst(const ClusterView& view, std::vector<size_t> nodes,

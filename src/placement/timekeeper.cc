@@ -77,10 +77,26 @@ void Timekeeper::OnHeartbeat(const cluster::HeartbeatRequest& request, bool is_a
   if (record_->is_interrupted()) return;
   if (const State state = GetState(); std::exchange(logged_state_, state) != state)
     VECTRON_LOG_WARN("expiry: {}", DescribeState());
-  const int64_t trusted_ms = record_->trusted_ms();
-  const int64_t clock_ms = trusted_ms + record_->lead_ms();
-  response->time = {std::min(trusted_ms, clock_ms), std::max(trusted_ms, clock_ms)};
+  response->time = Bounds(now);
   response->time_record = record_;
+}
+
+std::optional<cluster::TimeBounds> Timekeeper::Bounds(TimePoint now) const {
+  if (!record_.has_value() || record_->is_interrupted()) return std::nullopt;
+  const int64_t trusted_ms = record_->trusted_ms() + InMs(now - advanced_to_);
+  const int64_t clock_ms = trusted_ms + record_->lead_ms();
+  return cluster::TimeBounds{std::min(trusted_ms, clock_ms), std::max(trusted_ms, clock_ms)};
+}
+
+std::optional<int64_t> Timekeeper::LatestMs(TimePoint now) const {
+  const std::optional<cluster::TimeBounds> bounds = Bounds(now);
+  return bounds.has_value() ? std::optional(bounds->latest_ms) : std::nullopt;
+}
+
+std::optional<int64_t> Timekeeper::CutoffMs(Duration age, TimePoint now) const {
+  const std::optional<cluster::TimeBounds> bounds = Bounds(now);
+  if (!bounds.has_value()) return std::nullopt;
+  return cluster::TrustedTimeBefore(*record_, bounds->earliest_ms, InMs(age));
 }
 
 std::vector<std::pair<int64_t, NodeId>> Timekeeper::Clocks(TimePoint now) const {

@@ -40,6 +40,11 @@ class Timekeeper {
   // again. Returns INVALID_ARGUMENT if the clocks disagree.
   Status Resume(const v1::ResumeExpiry& request, TimePoint now);
 
+  // Returns a Unix time in milliseconds that has not passed yet, or nullopt if none is known.
+  std::optional<int64_t> LatestMs(TimePoint now) const;
+  // Returns the highest result of LatestMs that is certainly `age` old by now, if one is known.
+  std::optional<int64_t> CutoffMs(Duration age, TimePoint now) const;
+
   // Whether expiry by the clock is paused.
   bool IsPaused(TimePoint now) const;
   // Returns a sentence or two for each problem with the time, with its remedy.
@@ -52,6 +57,8 @@ class Timekeeper {
   std::vector<std::pair<int64_t, NodeId>> Clocks(TimePoint now) const;
   // Returns the lower and the upper median, which enclose the true time even if one clock is wrong.
   std::optional<cluster::TimeBounds> Medians(TimePoint now) const;
+  // Returns the trusted time and the clocks' time, in ascending order.
+  std::optional<cluster::TimeBounds> Bounds(TimePoint now) const;
   void Advance(TimePoint now);
   void AdoptIfNewer(const cluster::TimeRecord& record, TimePoint now);
   void MeasureLead(const cluster::TimeBounds& medians, TimePoint now);

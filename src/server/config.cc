@@ -436,6 +436,11 @@ std::vector<Setting> ClusterSettings() {
           "placement node; 0 uses 3 if the cluster has at least three workers, and 1 until it has",
           &ServeConfig::default_replication_factor, 0, kReplicationFactorMax),
       IntegerSetting(
+          "undelete-seconds",
+          "number of seconds for which a dropped collection can be undeleted; set the same "
+          "value on every placement node; 0 deletes its data at once",
+          &ServeConfig::undelete_seconds, 0, 365 * 86'400),
+      IntegerSetting(
           "key-staleness-seconds-max",
           "maximum number of seconds that this node keeps accepting the API keys stored in the "
           "cluster while it cannot reach the placement driver; this bounds how long a revoked key "

@@ -93,9 +93,10 @@ struct ServeConfig {
   int drain_seconds = 10;              // how long shutdown waits for in-flight requests
   int shutdown_delay_seconds = 0;      // how long the node keeps serving, unready, after SIGTERM
   int default_replication_factor = 0;  // 0: derived from the number of workers
-  int search_threads = 0;              // 0: one per core
-  int index_threads = 0;               // 0: one per core
-  bool realtime_priority = false;      // SCHED_FIFO for Raft and peer threads
+  int undelete_seconds = 86'400;
+  int search_threads = 0;          // 0: one per core
+  int index_threads = 0;           // 0: one per core
+  bool realtime_priority = false;  // SCHED_FIFO for Raft and peer threads
   uint64_t disk_reserve_bytes = 512ull << 20;
   int compaction_delay_seconds_max = 0;  // 0: no deadline
   uint64_t memory_limit_bytes = 0;       // 0: the cgroup limit or the physical memory

@@ -108,6 +108,7 @@ PlacementMember::Options MemberOptionsOf(const ServeConfig& config, const DataDi
   options.placement.dir = dir.placement_path();
   options.placement.default_replication_factor =
       static_cast<uint32_t>(config.default_replication_factor);
+  options.placement.dropped_retention = std::chrono::seconds(config.undelete_seconds);
   return options;
 }
 

@@ -106,13 +106,15 @@ class Adopter {
 std::vector<worker::ReplicaKey> FindStrayReplicas(const cluster::ClusterMap& map,
                                                   std::vector<worker::ReplicaKey> on_disk) {
   std::set<worker::ReplicaKey> known;
-  for (const auto& [name, collection] : map.collections) {
+  const auto add_replicas = [&known](const cluster::CollectionInfo& collection) {
     for (const cluster::ShardInfo* shard : collection.AllShards()) {
       for (const cluster::ShardReplica& copy : shard->Copies())
         for (const ReplicaId id : {copy.replica, copy.recovered_from})
           known.insert(worker::ReplicaKey{shard->id, id});
     }
-  }
+  };
+  for (const auto& [name, collection] : map.collections) add_replicas(collection);
+  for (const cluster::DroppedCollection& dropped : map.dropped) add_replicas(dropped.collection);
   for (const cluster::Tombstone& removed : map.tombstones)
     known.insert(worker::ReplicaKey{ShardId(removed.group.value()), removed.replica});
   std::erase_if(on_disk, [&](const worker::ReplicaKey& key) { return known.contains(key); });

@@ -119,8 +119,10 @@ StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
   VECTRON_ASSIGN_OR_RETURN(const std::string path,
                            is_new ? directory.PrepareNext() : directory.current());
   std::shared_ptr<Shard> shard(new Shard(options, environment, std::move(directory)));
-  VECTRON_RETURN_IF_ERROR(
-      shard->loader_->Open(path, is_new ? ShardState::Mode::kCreate : ShardState::Mode::kOpen));
+  const bool has_seed = is_new && !options.seed_dir.empty();
+  if (has_seed) VECTRON_RETURN_IF_ERROR(CloneSnapshot(options.seed_dir, path));
+  VECTRON_RETURN_IF_ERROR(shard->loader_->Open(
+      path, is_new && !has_seed ? ShardState::Mode::kCreate : ShardState::Mode::kOpen));
   if (is_new) VECTRON_RETURN_IF_ERROR(shard->directory_.SwitchToNext());
   VECTRON_RETURN_IF_ERROR(shard->directory_.RemoveStaleStates());
   if (const ShardLoader::Current now = shard->loader_->current(); !now.has_indexes()) {

@@ -163,6 +163,7 @@ class Shard : public consensus::StateMachine {
   // For the rest of src/shard. The shard stays loaded while they hold the state.
   std::shared_ptr<ShardState> loaded_state() const;  // Null if it is unloaded.
   StatusOr<std::shared_ptr<ShardState>> Load(Residency residency) const;
+  Applier& applier() const { return *applier_; }
 
  private:
   Shard(ShardOptions options, ShardEnvironment environment, StateDirectory directory);

@@ -39,6 +39,8 @@ struct ShardOptions {
   // Nonzero for the target of a resharding (model/resharding.h). A new shard is then filling, and
   // has applied its log up to this index.
   LogIndex start_index;
+  // If set, a new shard starts from the snapshot in this directory (maintenance/clone_seed.h).
+  std::string seed_dir;
   // Lets Close leave the shard unloaded, and Open keep it so until it is used (ADR 91).
   bool opens_on_demand = false;
   // A shard whose indexes take this much memory is *large*. They are loaded in the background,

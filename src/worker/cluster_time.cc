@@ -53,15 +53,12 @@ std::optional<int64_t> ClusterTime::CutoffSeconds(const model::Expiry& rule) con
   MutexLock lock(mutex_);
   CheckForSuspend();
   if (!bounds_.has_value()) return std::nullopt;
-  int64_t cutoff_ms =
-      UptimeMs() + bounds_->earliest_ms - 1000 * static_cast<int64_t>(rule.ttl_seconds());
-  if (rule.field().empty()) {
-    // Writes have the trusted time, so find what that was one time to live ago.
-    for (auto step = record_.steps().rbegin(); step != record_.steps().rend(); ++step) {
-      if (cutoff_ms < step->to_ms()) cutoff_ms -= step->size_ms();
-    }
-  }
-  return cutoff_ms / 1000;
+  const int64_t now_ms = UptimeMs() + bounds_->earliest_ms;
+  const int64_t ttl_ms = 1000 * static_cast<int64_t>(rule.ttl_seconds());
+  // Writes have the trusted time, whereas a field has the time of the client's clock.
+  return (rule.field().empty() ? cluster::TrustedTimeBefore(record_, now_ms, ttl_ms)
+                               : now_ms - ttl_ms) /
+         1000;
 }
 
 uint32_t ClusterTime::LatestSeconds() const {

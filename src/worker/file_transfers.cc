@@ -14,6 +14,7 @@
 #include "base/retry_window.h"
 #include "base/sha256.h"
 #include "shard/maintenance/backup_export.h"
+#include "shard/maintenance/clone_seed.h"
 #include "shard/recovery/snapshot_store.h"
 #include "storage/file.h"
 #include "storage/files.h"
@@ -28,6 +29,8 @@ constexpr size_t kTransferCountMax = 64;
 // Timeout for the ReadIndex before an export. The export's own deadline is long enough for a large
 // shard, but a replica without a quorum should fail sooner.
 constexpr std::chrono::seconds kExportReadIndexTimeout{5};
+// A replica that takes longer to apply the marker of a clone is left out of that clone.
+constexpr std::chrono::seconds kMarkerTimeout{10};
 
 // Returns the sorted relative paths of all files under `dir`.
 StatusOr<std::vector<std::string>> ListFilesUnder(const std::string& dir) {
@@ -80,16 +83,21 @@ void FileTransfers::Serve(cluster::FileTransferRequest request,
   if (!ticket) return done(ShuttingDown());
   const auto call = std::make_shared<Call>(
       Call{std::move(ticket), std::move(request), Responder(std::move(done))});
-  if (call->request.step != TransferStep::kExport) return Submit(call);
+  const TransferStep step = call->request.step;
+  if (step != TransferStep::kExport && step != TransferStep::kFinishSeed) return Submit(call);
   const StatusOr<HostedShardPtr> hosted = FindShard(call->request.route.shard);
   if (!hosted.ok()) return call->respond(hosted.status());
-  environment_.host->ReadIndex((*hosted)->group(),
-                               environment_.runtime->Now() + kExportReadIndexTimeout,
-                               [this, call](const StatusOr<LogIndex>& index) {
-                                 if (!index.ok()) return call->respond(index.status());
-                                 call->request.read.min_index = *index;
-                                 Submit(call);
-                               });
+  const auto resume = [this, call](const StatusOr<LogIndex>& index) {
+    if (!index.ok()) return call->respond(index.status());
+    call->request.read.min_index = *index;
+    Submit(call);
+  };
+  const GroupId group = (*hosted)->group();
+  const TimePoint now = environment_.runtime->Now();
+  step == TransferStep::kExport
+      ? environment_.host->ReadIndex(group, now + kExportReadIndexTimeout, resume)
+      : environment_.host->WaitApplied(group, call->request.read.min_index, now + kMarkerTimeout,
+                                       resume);
 }
 
 void FileTransfers::Submit(const std::shared_ptr<Call>& call) {
@@ -110,7 +118,8 @@ Status FileTransfers::Run(const cluster::FileTransferRequest& request,
     MutexLock lock(mutex_);
     if (!transfers_.contains(request.transfer_id)) {
       if (request.step == TransferStep::kEnd) return OkStatus();
-      if (request.step != TransferStep::kExport && request.step != TransferStep::kBeginImport) {
+      if (request.step != TransferStep::kExport && request.step != TransferStep::kBeginImport &&
+          request.step != TransferStep::kBeginSeed) {
         return MakeError(Reason::kUnavailable,
                          "the file transfer was lost, because it timed out or the node restarted");
       }
@@ -147,6 +156,10 @@ Status FileTransfers::Execute(const cluster::FileTransferRequest& request,
       return Write(request);
     case TransferStep::kImport:
       return Import(request, response);
+    case TransferStep::kBeginSeed:
+      return BeginSeed(request);
+    case TransferStep::kFinishSeed:
+      return FinishSeed(request, response);
     case TransferStep::kEnd:
       return OkStatus();
   }
@@ -274,6 +287,35 @@ Status FileTransfers::Import(const cluster::FileTransferRequest& request,
   return OkStatus();
 }
 
+Status FileTransfers::BeginSeed(const cluster::FileTransferRequest& request) {
+  VECTRON_ASSIGN_OR_RETURN(const HostedShardPtr hosted, FindShard(request.route.shard));
+  VECTRON_RETURN_IF_ERROR(MakeDirectories(DirOf(request.transfer_id)));
+  // An index that has changed is saved first.
+  VECTRON_RETURN_IF_ERROR(storage::RequireFreeSpace(
+      options_.dir, hosted->shard->Stats().index_bytes + options_.disk_reserve_bytes));
+  VECTRON_ASSIGN_OR_RETURN(
+      std::shared_ptr<shard::CloneSeed> seed,
+      shard::CloneSeed::Begin(*hosted->shard, request.transfer_id,
+                              SeedPath(options_.dir, request.transfer_id, hosted->info.range)));
+  MutexLock lock(mutex_);
+  transfers_.at(request.transfer_id).seed = std::move(seed);
+  return OkStatus();
+}
+
+Status FileTransfers::FinishSeed(const cluster::FileTransferRequest& request,
+                                 cluster::FileTransferResponse* response) {
+  std::shared_ptr<shard::CloneSeed> seed;
+  {
+    MutexLock lock(mutex_);
+    seed = std::move(transfers_.at(request.transfer_id).seed);
+  }
+  if (seed == nullptr) return InvalidArgument("the transfer has not begun a seed");
+  VECTRON_ASSIGN_OR_RETURN(const HostedShardPtr hosted, FindShard(request.route.shard));
+  VECTRON_RETURN_IF_ERROR(hosted->CheckOwnsRange(hosted->shard->applied()));
+  VECTRON_ASSIGN_OR_RETURN(response->index, seed->Finish(environment_.resources));
+  return OkStatus();
+}
+
 void FileTransfers::Tick() {
   MutexLock lock(mutex_);
   if (transfers_.empty() || pool_.QueueLength() > 0) return;
@@ -309,7 +351,7 @@ StatusOr<HostedShardPtr> FileTransfers::FindShard(ShardId shard) const {
 }
 
 std::string FileTransfers::DirOf(uint64_t transfer) const {
-  return fmt::format("{}/{:016x}", options_.dir, transfer);
+  return TransferPath(options_.dir, transfer);
 }
 
 }  // namespace vectron::worker

@@ -18,11 +18,16 @@
 #include "worker/shard_lifecycle.h"
 #include "worker/shard_table.h"
 
+namespace vectron::shard {
+class CloneSeed;
+}
+
 namespace vectron::worker {
 
-// Serves WorkerApi::TransferFiles: exports snapshots of replicas for backups, and imports them for
-// restores (ADR 61). Each transfer has a temporary directory. The directory is removed when the
-// transfer ends, fails or has been idle for `idle_timeout`, or else at the next startup.
+// Serves WorkerApi::TransferFiles: exports snapshots of replicas for backups, imports them for
+// restores (ADR 61), and writes the seeds of clones (ADR 108). Each transfer has a temporary
+// directory. The directory is removed when the transfer ends, fails or has been idle for
+// `idle_timeout`, or else at the next startup.
 //
 // Thread-safe. The work runs on low-priority threads of its own.
 class FileTransfers {
@@ -58,6 +63,7 @@ class FileTransfers {
     TimePoint last_used;
     int running_count = 0;  // Requests of this transfer that are executing.
     bool is_ended = false;
+    std::shared_ptr<shard::CloneSeed> seed;  // Between kBeginSeed and kFinishSeed.
   };
   // The immutable files of an export, by their name, size and time of modification.
   using HashedFiles = std::map<std::string, ShardFile>;
@@ -74,6 +80,9 @@ class FileTransfers {
   Status Write(const cluster::FileTransferRequest& request) const;
   Status Import(const cluster::FileTransferRequest& request,
                 cluster::FileTransferResponse* response);
+  Status BeginSeed(const cluster::FileTransferRequest& request);
+  Status FinishSeed(const cluster::FileTransferRequest& request,
+                    cluster::FileTransferResponse* response);
   void RemoveFinished();
 
   Status CheckActive(const cluster::FileTransferRequest& request) const;

@@ -933,7 +933,8 @@ void RequestHandler::AppendMarker(cluster::AppendMarkerRequest request,
   auto responder = std::make_shared<Responder<cluster::AppendMarkerResult>>(std::move(finish));
   environment_.host->Propose(
       (*hosted)->group(),
-      {{}, shard::EncodeDescriptorCommand(descriptor), DiskSpaceUse::kDeleteData}, request.deadline,
+      {{}, shard::EncodeDescriptorCommand(descriptor, request.seed_id), DiskSpaceUse::kDeleteData},
+      request.deadline,
       [self = shared_from_this(), responder,
        shard = request.route.shard](StatusOr<consensus::ProposalResult> applied) {
         if (!applied.ok()) return (*responder)(self->TranslateGroupError(applied.status(), shard));

@@ -149,10 +149,11 @@ Handover Resharder::NextHandover(const HostedShard& hosted, const internal::Resh
   bool is_switching = false;
   if (map_ != nullptr && map_->version >= current.map_version()) {
     next.clear_targets();
-    const auto found = map_->collections.find(hosted.collection->name);
-    if (found != map_->collections.end() && found->second.IsSource(hosted.info.id)) {
-      *next.mutable_targets() = TargetsOf(found->second, hosted.info.range);
-      is_switching = found->second.resharding->is_switching;
+    const auto* const collection = map_->FindSame(hosted.collection->name, hosted.info.collection);
+    if (collection == nullptr) return current;  // If it is undeleted, the resharding continues.
+    if (collection->IsSource(hosted.info.id)) {
+      *next.mutable_targets() = TargetsOf(*collection, hosted.info.range);
+      is_switching = collection->resharding->is_switching;
     }
     if (current.is_sealed() && next.targets().empty()) return current;  // about to be deleted
     if (next.SerializeAsString() != current.SerializeAsString()) {

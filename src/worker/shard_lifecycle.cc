@@ -29,6 +29,9 @@ constexpr std::chrono::minutes kRepeatedStopWindow{10};
 // reopened, because its group may have no quorum without it.
 constexpr std::chrono::seconds kRepeatedStopDelay{30};
 constexpr std::chrono::milliseconds kWitnessPollPeriod{200};
+// How long the replica of a dropped collection waits for its log to be truncated.
+constexpr std::chrono::seconds kCloseTimeout{10};
+constexpr std::chrono::milliseconds kClosePollPeriod{100};
 // The minimum duration of a disk alarm. It doubles with each repeated alarm, so that a disk that
 // passes the probe but fails under load gets new replicas less and less often.
 constexpr std::chrono::seconds kDiskHoldOffMin{5};
@@ -57,6 +60,14 @@ std::string NameOf(const ReplicaKey& key) {
 }
 
 }  // namespace
+
+std::string TransferPath(const std::string& transfers_dir, uint64_t id) {
+  return fmt::format("{}/{:016x}", transfers_dir, id);
+}
+
+std::string SeedPath(const std::string& transfers_dir, uint64_t id, const HashRange& range) {
+  return fmt::format("{}/{:016x}", TransferPath(transfers_dir, id), range.first);
+}
 
 bool ShardLifecycle::Entry::HasFailed() const {
   return !failure.ok() && (IsPermanent(failure) || failure_count >= kFailuresBeforeReport);
@@ -89,6 +100,7 @@ void ShardLifecycle::Apply(const cluster::ClusterMapPtr& map) {
     entry.recovered_id = ReplicaId();
     entry.is_tombstoned = false;
     entry.is_shard_in_map = false;
+    entry.is_dropped = false;
   }
   LoadDesiredState(*map);
   map_ = map;
@@ -126,7 +138,7 @@ Status ShardLifecycle::CheckNoStrayFiles() const {
   }
   MutexLock lock(mutex_);
   for (const auto& [key, entry] : entries_) {
-    if (entry.exists && !entry.desired.has_value() && !entry.is_tombstoned &&
+    if (entry.exists && !entry.desired.has_value() && !entry.is_tombstoned && !entry.is_dropped &&
         directories_.Exists(key)) {
       paths.push_back(directories_.PathOf(key));
     }
@@ -164,6 +176,14 @@ void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
         if (replica.recovered_from == ReplicaId()) continue;
         const auto old = entries_.find({info.id, replica.recovered_from});
         if (old != entries_.end()) old->second.recovered_id = replica.replica;
+      }
+    }
+  }
+  for (const cluster::DroppedCollection& dropped : map.dropped) {
+    for (const cluster::ShardInfo* shard : dropped.collection.AllShards()) {
+      for (auto it = entries_.lower_bound({shard->id, ReplicaId()});
+           it != entries_.end() && it->first.shard == shard->id; ++it) {
+        it->second.is_dropped = true;
       }
     }
   }
@@ -220,7 +240,7 @@ void ShardLifecycle::AdvanceRange(Entries::iterator it, Entries::iterator end) {
 
 void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
   if (stopping_ || entry->state == State::kOpening || entry->state == State::kDestroying ||
-      entry->state == State::kConverting) {
+      entry->state == State::kConverting || entry->state == State::kClosing) {
     return;
   }
   if (entry->is_tombstoned) {
@@ -236,6 +256,16 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
     entry->state = State::kConverting;
     SubmitAfterSavingMap([this, key, recovered_id = entry->recovered_id] {
       ConvertToRecoveredReplica(key, recovered_id);
+    });
+    return;
+  }
+  if (entry->is_dropped) {
+    if (entry->state != State::kServing) return;
+    entry->state = State::kClosing;
+    entry->closing = environment_.table->Find(key.shard);
+    RemoveFromTable(key);
+    SubmitAfterSavingMap([this, key, deadline = environment_.shard.runtime->Now() + kCloseTimeout] {
+      CloseDropped(key, deadline);
     });
     return;
   }
@@ -345,6 +375,8 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
                         desired.info.epoch.version};
   options.is_joining = !is_initial_member;
   options.start_index = desired.info.start_index;
+  if (is_initial_member && desired.info.seed_id != 0)
+    options.seed_dir = SeedPath(options_.transfers_dir, desired.info.seed_id, desired.info.range);
   options.opens_on_demand = true;
   options.unindexed_scan_max = options_.unindexed_scan_max;
   if (const TestConfig* const test = ActiveTestConfig()) {
@@ -506,6 +538,46 @@ void ShardLifecycle::ProbeDiskAfter(Duration delay) {
       self->disk_probation_end_ = self->environment_.shard.runtime->Now() + kDiskHoldOffMax;
     });
   });
+}
+
+void ShardLifecycle::CloseDropped(const ReplicaKey& key, Deadline deadline) {
+  HostedShardPtr hosted;
+  bool is_kept = false;
+  {
+    MutexLock lock(mutex_);
+    Entry& entry = entries_.at(key);
+    is_kept = entry.is_dropped && !entry.is_tombstoned;
+    if (entry.desired.has_value()) {  // It was undeleted.
+      entry.state = State::kServing;
+      removed_shards_.erase(key);
+      environment_.table->Put(entry.desired->Host(key.replica, entry.closing->shard));
+      entry.closing = nullptr;
+      return AdvanceShard(key.shard);
+    }
+    hosted = entry.closing;
+  }
+  // Nothing truncates the log of a stopped group, and every start of the node would read it.
+  const LogIndex applied = hosted->shard->AppliedIndex();
+  if (is_kept && environment_.shard.runtime->Now() < deadline &&
+      hosted->shard->CorruptionStatus().ok() &&
+      ReasonOf(environment_.host->RequestLogTruncation(hosted->group(), applied)) ==
+          Reason::kUnavailable) {
+    if (hosted->shard->DurableIndex() < applied) hosted->shard->RequestFlush();
+    return ScheduleAfter(kClosePollPeriod, [key, deadline](ShardLifecycle* self) {
+      self->Submit([self, key, deadline] { self->CloseDropped(key, deadline); });
+    });
+  }
+  Status status = environment_.host->StopGroup(hosted->group());
+  if (status.ok() && is_kept) status = hosted->shard->Close();
+  if (!status.ok()) VECTRON_LOG_WARN("worker: closing {}: {}", NameOf(key), status.ToString());
+  {
+    MutexLock lock(mutex_);
+    entries_.at(key).closing = nullptr;
+  }
+  hosted = nullptr;  // Closing the store takes time, and must end before the replica is reopened.
+  MutexLock lock(mutex_);
+  entries_.at(key).state = State::kIdle;
+  AdvanceShard(key.shard);
 }
 
 void ShardLifecycle::Destroy(const ReplicaKey& key) {
@@ -805,11 +877,16 @@ void ShardLifecycle::Stop(StopMode mode) {
     if (stop(hosted)) warn(*hosted, hosted->shard->Close());
   }
   std::vector<GroupId> witnesses;
+  std::vector<HostedShardPtr> closing;
   {
     MutexLock lock(mutex_);
-    for (const auto& [key, entry] : entries_) {
+    for (auto& [key, entry] : entries_) {
       if (entry.is_witness) witnesses.push_back(GroupOf(key.shard));
+      if (entry.closing != nullptr) closing.push_back(std::move(entry.closing));
     }
+  }
+  for (const HostedShardPtr& hosted : closing) {
+    if (stop(hosted)) warn(*hosted, hosted->shard->Close());
   }
   for (const GroupId group : witnesses) environment_.host->StopGroup(group).IgnoreError();
 }

@@ -20,9 +20,15 @@
 
 namespace vectron::worker {
 
+// Returns the directory of the file transfer with this id (see FileTransfers).
+std::string TransferPath(const std::string& transfers_dir, uint64_t id);
+// Returns where that transfer keeps the seed (see shard::CloneSeed) of the shard with `range`.
+std::string SeedPath(const std::string& transfers_dir, uint64_t id, const HashRange& range);
+
 // Reconciles this node's replicas with the cluster map. Opens the replicas that the map assigns to
-// the node, and destroys those that the map marks as removed with a tombstone. Replicas that the
-// map does not mention are left untouched. Replicas that can serve requests are listed in the
+// the node, and destroys those that the map marks as removed with a tombstone. Those of a dropped
+// collection that can be undeleted are closed. Replicas that the map does not mention are left
+// untouched. Replicas that can serve requests are listed in the
 // ShardTable ("the table"). Runs at most one task per shard at a time, on its own thread pool.
 //
 // Every step is safe to repeat after a crash. Opening creates the directory, then the store, then
@@ -52,6 +58,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     std::chrono::microseconds unindexed_scan_max = shard::kDefaultUnindexedScanMax;
     std::chrono::milliseconds retry_delay{2000};  // After a transient failure.
     std::string quarantine_dir = {};  // If empty, the files of failed replicas are deleted.
+    std::string transfers_dir = {};   // See FileTransfers::Options::dir.
   };
   struct Environment {
     consensus::Host* host = nullptr;
@@ -137,6 +144,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     kIdle,
     kOpening,
     kServing,
+    kClosing,  // Its collection was dropped.
     kFailed,
     kDestroying,
     kConverting,  // Unsafe recovery is converting it into a replica with a new id.
@@ -161,7 +169,9 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     bool exists = false;  // The replica may have data on disk or in the log.
     bool is_tombstoned = false;
     bool is_shard_in_map = false;
-    bool is_kept = false;  // See cluster::Tombstone::kept_for.
+    bool is_dropped = false;  // It belongs to a cluster::DroppedCollection.
+    HostedShardPtr closing;   // Set in kClosing, while its Raft group runs.
+    bool is_kept = false;     // See cluster::Tombstone::kept_for.
     bool has_diverged = false;
     bool logged_unassigned = false;  // The replica's absence from the map has been logged.
     std::optional<DesiredState> desired;
@@ -210,6 +220,8 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   // disk.
   Status CheckLocalState(const ReplicaKey& key, const DesiredState& desired, bool has_log) const;
   Status RestartFromSnapshot(const HostedShard& hosted, const std::string& dir);
+  // Closes the replica of a dropped collection once its log is truncated, or at `deadline`.
+  void CloseDropped(const ReplicaKey& key, Deadline deadline);
   void Destroy(const ReplicaKey& key);
   // Deletes the directory once the shard is no longer in use.
   void DeleteFiles(const ReplicaKey& key);

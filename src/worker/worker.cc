@@ -38,6 +38,8 @@ constexpr std::chrono::seconds kMaintenancePeriod{1};
 // this much per shard, and at least kMaintenancePeriod.
 constexpr std::chrono::milliseconds kMaintenancePeriodPerShard{10};
 
+constexpr char kTransfersSuffix[] = "-transfers";
+
 int ThreadCountOrDefault(int count) { return count > 0 ? count : UsableCores(); }
 
 // Used if the environment has no governor.
@@ -218,7 +220,8 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
                               .dir = options.dir,
                               .thread_count = LifecycleThreadCount(options),
                               .unindexed_scan_max = options.unindexed_scan_max,
-                              .quarantine_dir = options.quarantine_dir},
+                              .quarantine_dir = options.quarantine_dir,
+                              .transfers_dir = options.dir + kTransfersSuffix},
       ShardLifecycle::Environment{
           environment.host,
           &timers_,
@@ -269,7 +272,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
   handler.tracker = tracker_;
   handler_ = std::make_shared<RequestHandler>(options.limits, handler);
   transfers_ = std::make_unique<FileTransfers>(
-      FileTransfers::Options{options.dir + "-transfers", options.disk_reserve_bytes},
+      FileTransfers::Options{options.dir + kTransfersSuffix, options.disk_reserve_bytes},
       FileTransfers::Environment{environment.runtime, environment.host, &table_, lifecycle_.get(),
                                  resources_, tracker_});
 }
@@ -341,6 +344,7 @@ bool WorkerImpl::IsFull() const {
 
 cluster::NodeResources WorkerImpl::Resources() const {
   if (environment_.memory == nullptr) return {};
+  admission_->RefreshDiskSpace();  // The figure must include the replicas that were just deleted.
   const uint64_t free_bytes = admission_->disk_free_bytes();
   const uint64_t used_bytes = memory_.UsedBytes();
   return {

@@ -263,7 +263,7 @@ def test_follower_with_less_memory_than_the_leader_stays_within_its_limit(make_c
     assert_stayed_within_limit(small_node)
 
 
-def test_an_idle_node_reclaims_deleted_and_dropped_data(make_server):
+def test_an_idle_node_reclaims_deleted_and_purged_data(make_server):
     delete_node, drop_node = (
         make_server(name="delete_node").start(),
         make_server(name="drop_node").start(),
@@ -282,6 +282,7 @@ def test_an_idle_node_reclaims_deleted_and_dropped_data(make_server):
     wait_until(
         lambda: delete_node.metric('vectron_compactions_total{outcome="completed"}') > 0, **SLOW
     )
+    call(drop_node, "POST", "c/purge", {})
     wait_until(lambda: delete_node.memory_bytes("RssAnon") < empty_bytes + data_bytes / 2, **SLOW)
     wait_until(lambda: sum(len(data) for _, data in data_files(delete_node)) < MIB, **SLOW)
     wait_until(lambda: not extensions_of_files_containing(drop_node, secret(1)), **SLOW)

@@ -280,6 +280,25 @@ def test_drop_a_collection_and_restore_its_backup(page, call, create_collection)
     expect(page.get_by_role("group", name="Points")).to_contain_text("3")
 
 
+def test_clone_rename_undelete_and_purge(page, call, create_collection):
+    create_collection("original", points_with({}, {}, {}))
+    page.goto("/dashboard#/collections/original")
+    for verb, name in (("Clone", "copy"), ("Rename", "renamed")):
+        button(page, verb).click()
+        submit(page, verb, new_name=name)
+        expect(page.get_by_role("heading", name=name, exact=True)).to_be_visible()
+    for name in ("original", "renamed"):
+        call("DELETE", f"/collections/{name}")
+
+    page.goto("/dashboard#/collections")
+    button(page, "Undelete renamed").click()
+    expect(submit(page, "Undelete", new_name="back")).to_have_count(0)
+    expect(page.get_by_role("row", name="back")).to_contain_text("3")
+    button(page, "Purge original").click()
+    submit(page, "Purge")
+    expect(button(page, "Purge original")).to_have_count(0)
+
+
 def test_shows_live_recall_and_the_stages_of_a_slow_request(page, call):
     path = "/collections/%22quoted%22"
     call("PUT", path, {"vectors": {"size": 2, "distance": "Euclid"}})

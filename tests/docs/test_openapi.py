@@ -34,6 +34,7 @@ SPEC = json.loads(DOCUMENT, object_hook=convert_nullable)
 TENANT_OPERATIONS = ("create_shard_key", "set_tenant_limits", "list_shard_keys", "list_tenants")
 TENANT_OPERATIONS += ("list_tenant_limits",)
 TENANT_OPERATIONS += ("get_tenant", "export_tenant", "delete_tenant", "delete_shard_key")
+DROPPED_OPERATIONS = ("list_dropped_collections", "undelete_collection", "purge_collection")
 KEY_OPERATIONS = ("create_api_key", "list_api_keys", "revoke_api_key")
 OPERATIONS = {
     operation["operationId"]: (method.upper(), path.format(**PATH_PARAMETERS), operation)
@@ -75,9 +76,16 @@ def shoes(shared_server):
     sorted(
         OPERATIONS.keys()
         - {"create_collection", *KEY_OPERATIONS, *CLUSTER_OPERATIONS, *TENANT_OPERATIONS}
+        - {*DROPPED_OPERATIONS}
     ),
 )
 def test_example(shoes, operation_id):
+    send_example(shoes, operation_id)
+
+
+@pytest.mark.parametrize("operation_id", DROPPED_OPERATIONS)
+def test_examples_for_a_dropped_collection(shoes, operation_id):
+    send_example(shoes, "delete_collection")
     send_example(shoes, operation_id)
 
 

@@ -179,7 +179,7 @@ class Documents:
         return self._write(changes, node, "PUT", "points", body)
 
     def read_all(self, node):
-        return self._scroll(node, self.PATH) is not None
+        return self.scroll(node, self.PATH) is not None
 
     def check_restore(self, node, name, replication_factor):
         """Makes a backup, restores it as `name` and checks that. Returns whether it all worked."""
@@ -191,7 +191,7 @@ class Documents:
         body = {"collection": self.NAME, "new_name": name}
         body["replication_factor"] = replication_factor
         restore = self._cluster.request(node, "POST", f"/backups/{name}/restore?wait=true", body)
-        points = self._scroll(node, path, as_of=backup) if restore.status == 200 else None
+        points = self.scroll(node, path, as_of=backup) if restore.status == 200 else None
         if points is None:
             return False
         query = self._vector()
@@ -205,7 +205,7 @@ class Documents:
             raise Failure(f"the search {body} of a restored copy found {hits}, but {problem}")
         return True
 
-    def _scroll(self, node, path, as_of=None):
+    def scroll(self, node, path, as_of=None):
         """Checks and returns all points, or None. They are from the time of the request `as_of`."""
         body = {"limit": len(self._versions) + 100, "with_vector": True}
         response = self._cluster.request(node, "POST", f"{path}/points/scroll", body)

@@ -15,7 +15,7 @@ import tempfile
 import time
 import traceback
 
-from simulation import clocks, memory, recovery, scenario
+from simulation import clocks, copies, memory, recovery, scenario
 from simulation.cluster import Cluster
 from simulation.world import SECOND, Failure, World
 
@@ -55,7 +55,7 @@ def coverage_marks():
     """Returns the names of the server's coverage marks (src/base/coverage_mark.h), and ours."""
     texts = (path.read_text() for path in SOURCE.rglob("*") if path.suffix in (".cc", ".h"))
     names = {name for text in texts for name in re.findall(r'CoverageMark\("(\w+)"', text)}
-    return sorted({*names, *memory.MARKS})
+    return sorted({*names, *memory.MARKS, *copies.MARKS})
 
 
 def run_seeds(build, seeds, job_count, traces, planted_bug=""):

@@ -2,6 +2,7 @@
 
 from simulation import memory
 from simulation.clients import Documents, IdSets, Metadata, Registers, Stop
+from simulation.copies import Copies
 from simulation.faults import SWITCH_LOG, Faults
 from simulation.tenants import Chunks, Expiring
 from simulation.world import MS, SECOND, Failure
@@ -73,6 +74,11 @@ def run(cluster, check_history):
     else:
         tasks += [world.spawn(run_client, registers, 0) for _ in range(3)]
         tasks.append(world.spawn(run_client, documents, 0.05))
+
+    # A clone that is made while a node is down has too few replicas to survive the loss of a disk.
+    can_clone = cluster.starts_upgraded and not faults.is_destructive and not varies_memory
+    if can_clone and world.rng.random() < 0.5:
+        tasks.append(world.spawn(Copies(cluster, documents, stop).run))
 
     pressure = memory.MemoryPressure(cluster, documents, stop)
     if varies_memory:

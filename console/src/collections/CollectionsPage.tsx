@@ -9,6 +9,7 @@ import { vectorFields } from "../api/vectors";
 import { Empty, QueryResult } from "../components/states";
 import { formatCount } from "../format";
 import { CreateCollection } from "./CreateCollection";
+import { DroppedCollections } from "./DroppedCollections";
 import { SampleData } from "./SampleData";
 import { describeVectorField, StatusBadge } from "./summary";
 
@@ -95,6 +96,7 @@ export function CollectionsPage() {
           {(names) => <CollectionTable names={names} />}
         </QueryResult>
       </Paper>
+      <DroppedCollections />
     </Stack>
   );
 }

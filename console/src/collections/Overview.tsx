@@ -64,8 +64,8 @@ function DropButton({ name, collection }: CollectionProps) {
   const fields = (
     <>
       <Text size="sm">
-        This permanently deletes {plural(collection.points_count, "point")} and the collection's
-        aliases. Its backups remain.
+        This removes {plural(collection.points_count, "point")} and the collection's aliases. By
+        default, you can undelete it for a day, unless the disk is short. Its backups remain.
       </Text>
       <TextInput name="typed" label="Type its name to confirm" autoComplete="off" data-autofocus />
     </>
@@ -78,6 +78,27 @@ function DropButton({ name, collection }: CollectionProps) {
       onClick={() => openForm(`Drop ${name}?`, fields, { label: "Drop", danger: true, action })}
     >
       Drop collection
+    </Button>
+  );
+}
+
+/** Gives the collection, or a copy of it, a new name, and then shows the result. */
+function NewNameButton({ name, verb }: { name: string; verb: "Clone" | "Rename" }) {
+  const [, navigate] = useLocation();
+  async function action({ new_name }: Record<string, string>) {
+    await request("POST", `${collectionPath(name)}/${verb.toLowerCase()}`, { new_name });
+    navigate(collectionPath(new_name));
+  }
+  const field = (
+    <TextInput name="new_name" label="New name" required autoComplete="off" data-autofocus />
+  );
+  return (
+    <Button
+      variant="default"
+      size="xs"
+      onClick={() => openForm(`${verb} ${name}`, field, { label: verb, action })}
+    >
+      {verb}
     </Button>
   );
 }
@@ -112,7 +133,16 @@ export function Overview({ name, collection }: CollectionProps) {
           <PayloadIndexes name={name} collection={collection} />
           <Aliases name={name} />
         </Stack>
-        <Panel title="Settings" actions={<DropButton name={name} collection={collection} />}>
+        <Panel
+          title="Settings"
+          actions={
+            <>
+              <NewNameButton name={name} verb="Clone" />
+              <NewNameButton name={name} verb="Rename" />
+              <DropButton name={name} collection={collection} />
+            </>
+          }
+        >
           <Code block mah={420} tabIndex={0}>
             {toJson(config, 2)}
           </Code>

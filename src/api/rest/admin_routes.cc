@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "api/rest/call_options.h"
+#include "api/rest/qdrant_json/backup_json.h"
 #include "api/rest/qdrant_json/fields.h"
 #include "api/rest/qdrant_json/status_json.h"
 #include "api/rest/rest_api.h"
@@ -109,6 +110,56 @@ void CancelResharding(const RestContext& context, const CallPtr& call) {
   SubmitReshard(context, call, 0);
 }
 
+// Submits a `Change` of the collection in the path. The body may have the change's other fields. It
+// must be a JSON object even without them, because any web page can make a browser send an empty
+// POST.
+template <typename Change>
+void SubmitNameChange(const RestContext& context, const CallPtr& call,
+                      Change* (v1::ChangeClusterRequest::*mutable_change)()) {
+  v1::ChangeClusterRequest request;
+  Change& change = *(request.*mutable_change)();
+  change.set_collection(call->param(0));
+  const auto read = [&](JsonReader* json, std::string_view key) -> Status {
+    if constexpr (requires { change.new_name(); }) {
+      if (key == "new_name") return json->ReadString(change.mutable_new_name());
+    }
+    if constexpr (requires { change.id(); }) {
+      if (key == "id") {
+        uint64_t id = 0;
+        VECTRON_RETURN_IF_ERROR(json->ReadUint(&id));
+        change.set_id(id);
+        return id == 0 ? InvalidArgument("'id' must not be 0") : OkStatus();
+      }
+    }
+    return json->UnknownField(key);
+  };
+  const Status parsed = ParseJsonObjectBody(call->request().body, read);
+  parsed.ok() ? SubmitClusterChange(context, call, std::move(request)) : call->SendError(parsed);
+}
+
+void RenameCollection(const RestContext& context, const CallPtr& call) {
+  SubmitNameChange(context, call, &v1::ChangeClusterRequest::mutable_rename_collection);
+}
+
+void UndeleteCollection(const RestContext& context, const CallPtr& call) {
+  SubmitNameChange(context, call, &v1::ChangeClusterRequest::mutable_undelete_collection);
+}
+
+void PurgeCollection(const RestContext& context, const CallPtr& call) {
+  SubmitNameChange(context, call, &v1::ChangeClusterRequest::mutable_purge_collection);
+}
+
+void ListDroppedCollections(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
+                         ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
+  call->session()->ClusterStatus(
+      options.deadline,
+      OnSuccess<cluster::ClusterStatus>(call, [call](const cluster::ClusterStatus& status) {
+        if (status.placement_error().empty()) return call->SendOk(WriteDroppedCollections(status));
+        call->SendError(MakeError(Reason::kUnavailable, status.placement_error()));
+      }));
+}
+
 }  // namespace
 
 void AddAdminRoutes(const RestContext& context, Router* router) {
@@ -123,6 +174,10 @@ void AddAdminRoutes(const RestContext& context, Router* router) {
   constexpr char kReshardPath[] = "/collections/{collection_name}/reshard";
   add("PUT", kReshardPath, RouteBody::kJson, Reshard);
   add("DELETE", kReshardPath, RouteBody::kNone, CancelResharding);
+  add("POST", "/collections/{collection_name}/rename", RouteBody::kJson, RenameCollection);
+  add("POST", "/collections/{collection_name}/undelete", RouteBody::kJson, UndeleteCollection);
+  add("POST", "/collections/{collection_name}/purge", RouteBody::kJson, PurgeCollection);
+  add("GET", "/dropped-collections", RouteBody::kNone, ListDroppedCollections);
 }
 
 }  // namespace vectron::api::rest

@@ -66,6 +66,7 @@ StatusOr<backup::JobInfo> StartAuditedJob(auth::Session* session, const JobStart
                                           Callback<backup::JobInfo> done) {
   // The job outlives the request, and may even finish it before `start` returns.
   const std::shared_ptr<auth::Session> owner = session->shared_from_this();
+  owner->AlwaysRecordChanges();
   StatusOr<backup::JobInfo> job =
       start([owner, done = std::move(done)](StatusOr<backup::JobInfo> ended) mutable {
         if (ended.ok()) {

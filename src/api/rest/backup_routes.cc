@@ -5,6 +5,7 @@
 
 #include "api/rest/backup_call.h"
 #include "api/rest/qdrant_json/backup_json.h"
+#include "api/rest/qdrant_json/fields.h"
 #include "model/payload/json_writer.h"
 
 // Routes for backups. Creating, restoring, verifying or deleting a backup runs as a background job,
@@ -55,6 +56,18 @@ void VerifyBackup(const RestContext& context, const CallPtr& call, const BackupP
 void DeleteBackup(const RestContext& context, const CallPtr& call, const BackupParams& params) {
   RunAndSendJob(call, params, [&](Callback<backup::JobInfo> done) {
     return context.backups->Delete({params.target, call->param(0)}, std::move(done));
+  });
+}
+
+void CloneCollection(const RestContext& context, const CallPtr& call, const BackupParams& params) {
+  backup::CloneOptions options{call->param(0), ""};
+  const Status parsed =
+      ParseJsonObjectBody(call->request().body, [&](JsonReader* json, std::string_view key) {
+        return key == "new_name" ? json->ReadString(&options.new_name) : json->UnknownField(key);
+      });
+  if (!parsed.ok()) return call->SendError(parsed);
+  RunAndSendJob(call, params, [&](Callback<backup::JobInfo> done) {
+    return context.backups->Clone(options, std::move(done));
   });
 }
 
@@ -109,6 +122,7 @@ void AddBackupRoutes(const RestContext& context, Router* router) {
   add("POST", "/backups/{backup_name}/verify", RouteBody::kJson, {"target", "wait"}, VerifyBackup);
   add("POST", "/backups/{backup_name}/restore", RouteBody::kJson, {"target", "wait"},
       RestoreBackup);
+  add("POST", "/collections/{collection_name}/clone", RouteBody::kJson, {"wait"}, CloneCollection);
   add("GET", "/backup-jobs", RouteBody::kNone, {}, ListBackupJobs);
   add("GET", "/backup-jobs/{job_id}", RouteBody::kNone, {}, GetBackupJob);
   add("DELETE", "/backup-jobs/{job_id}", RouteBody::kNone, {}, CancelBackupJob);

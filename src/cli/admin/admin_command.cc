@@ -20,6 +20,7 @@
 #include "cli/admin/compact.h"
 #include "cli/admin/comparison.h"
 #include "cli/admin/decommission.h"
+#include "cli/backup/backup_command.h"
 #include "cli/client.h"
 #include "cli/exit_codes.h"
 #include "cli/server_address.h"
@@ -37,6 +38,8 @@ constexpr double kShardScanTimeoutSeconds = 3600;
 struct Arguments {
   AdminOptions options;
   std::string collection;
+  std::string new_name;
+  uint64_t collection_id = 0;
   uint64_t shard = 0;
   uint64_t node = 0;
   uint64_t from = 0;
@@ -46,6 +49,7 @@ struct Arguments {
   std::string read_replica_count;
   std::string label;
   bool check = false;
+  bool dropped = false;
   bool no_wait = false;
   bool accept_data_loss = false;
   bool time_has_passed = false;
@@ -70,6 +74,14 @@ Status RunReady(const Arguments& arguments) {
 
 Status RunCollections(const Arguments& arguments) {
   Client client(arguments.options.server);
+  if (arguments.dropped) {
+    VECTRON_ASSIGN_OR_RETURN(const auto status, FetchStatus(arguments.options, &client));
+    if (!status.placement_error().empty())
+      return MakeError(Reason::kUnavailable, status.placement_error());
+    fmt::print("{}", arguments.options.json ? DroppedCollectionsJson(status)
+                                            : DroppedCollectionsText(status));
+    return OkStatus();
+  }
   VECTRON_ASSIGN_OR_RETURN(const auto rows, FetchCollections(arguments.options, &client));
   fmt::print("{}", arguments.options.json ? CollectionsJson(rows) : CollectionsText(rows));
   return OkStatus();
@@ -223,6 +235,51 @@ ClusterOperation SetReadReplicas(const Arguments& arguments) {
   operation.description = fmt::format("change the read replicas of '{}'", arguments.collection);
   operation.success_message =
       fmt::format("Each shard of '{}' now has its read replicas.", arguments.collection);
+  return operation;
+}
+
+Status RunDrop(const Arguments& arguments) {
+  const AdminOptions& options = arguments.options;
+  v1::DropCollectionRequest request;
+  request.set_name(arguments.collection);
+  Client client(options.server);
+  VECTRON_RETURN_IF_ERROR(client.WaitConnected(options.timeout()));
+  VECTRON_ASSIGN_OR_RETURN(const auto response, client.Call<v1::DropCollectionResponse>(
+                                                    "DropCollection", request, options.timeout()));
+  if (!response.existed()) return CollectionNotFound(arguments.collection);
+  fmt::print("{}\n", options.json
+                         ? std::string(R"({"done": true})")
+                         : fmt::format("Dropped '{}'. `vectron admin collections --dropped` "
+                                       "shows until when it can be undeleted.",
+                                       arguments.collection));
+  return OkStatus();
+}
+
+ClusterOperation Rename(const Arguments& arguments) {
+  ClusterOperation operation;
+  operation.request.mutable_rename_collection()->set_collection(arguments.collection);
+  operation.request.mutable_rename_collection()->set_new_name(arguments.new_name);
+  operation.success_message =
+      fmt::format("Renamed '{}' to '{}'.", arguments.collection, arguments.new_name);
+  return operation;
+}
+
+ClusterOperation Undelete(const Arguments& arguments) {
+  ClusterOperation operation;
+  v1::UndeleteCollection* change = operation.request.mutable_undelete_collection();
+  change->set_collection(arguments.collection);
+  change->set_id(arguments.collection_id);
+  change->set_new_name(arguments.new_name.empty() ? arguments.collection : arguments.new_name);
+  operation.success_message = fmt::format("The collection is back as '{}'.", change->new_name());
+  return operation;
+}
+
+ClusterOperation Purge(const Arguments& arguments) {
+  ClusterOperation operation;
+  operation.request.mutable_purge_collection()->set_collection(arguments.collection);
+  operation.request.mutable_purge_collection()->set_id(arguments.collection_id);
+  operation.success_message = fmt::format(
+      "The dropped '{}' is purged. Its nodes are deleting its files.", arguments.collection);
   return operation;
 }
 
@@ -456,6 +513,34 @@ void AddSalvage(CLI::App* admin, int* exit_code) {
   });
 }
 
+void AddCollectionCommands(Commands* commands) {
+  const auto [list, list_arguments] =
+      commands->Add("collections", "List collections and their sizes", RunCollections);
+  list->add_flag("--dropped", list_arguments->dropped,
+                 "list the dropped collections that can be undeleted instead");
+  const auto drop =
+      commands->Add("drop", "Drop a collection, which can then be undeleted for a while", RunDrop);
+  const auto rename = commands->AddImmediate("rename", "Rename a collection", Rename);
+  const auto undelete =
+      commands->AddImmediate("undelete", "Bring back a dropped collection", Undelete);
+  const auto purge =
+      commands->AddImmediate("purge", "Delete the data of a dropped collection now", Purge);
+  for (const auto& [command, arguments] : {drop, rename, undelete, purge})
+    command->add_option("--collection", arguments->collection, "collection name")->required();
+  rename.first->add_option("--to", rename.second->new_name, "the new name")->required();
+  undelete.first->add_option("--as", undelete.second->new_name, "a new name for the collection");
+  for (const auto& [added, fallback] :
+       {std::pair(undelete, "the one dropped last"), std::pair(purge, "all of them")}) {
+    added.first
+        ->add_option(
+            "--id", added.second->collection_id,
+            fmt::format("selects one of the dropped collections of that name; the default is {}",
+                        fallback))
+        ->type_name("N")
+        ->check(IsId());
+  }
+}
+
 void AddScalingCommands(Commands* commands) {
   {
     const auto [command, arguments] = commands->AddLongRunning(
@@ -573,7 +658,8 @@ void AddAdminCommand(CLI::App* app, int* exit_code) {
   commands.Add("ready",
                "Exit with code 0 if the node is ready; intended for container health checks",
                RunReady);
-  commands.Add("collections", "List collections and their sizes", RunCollections);
+  AddCollectionCommands(&commands);
+  AddCloneCommand(admin, exit_code);
   const auto [shards, arguments] =
       commands.Add("shards", "List the replicas of every shard, unhealthy shards first", RunShards);
   shards->add_option("--collection", arguments->collection,

@@ -1,5 +1,6 @@
 #include "cli/admin/collection_report.h"
 
+#include <absl/time/time.h>
 #include <fmt/format.h>
 
 #include "cli/json_output.h"
@@ -90,6 +91,32 @@ std::string CollectionsText(const std::vector<CollectionWithStats>& rows) {
                std::to_string(row.collection.config().replication_factor())});
   }
   return table.Render();
+}
+
+std::string DroppedCollectionsText(const v1::ClusterStatusResponse& status) {
+  const auto time_text = [](int64_t ms) {
+    return absl::FormatTime("%Y-%m-%dT%H:%M:%SZ", absl::FromUnixMillis(ms), absl::UTCTimeZone());
+  };
+  Table table({"NAME", "ID", "POINTS", "DISK", "DROPPED", "KEPT UNTIL"});
+  for (const v1::DroppedCollection& dropped : status.dropped_collections()) {
+    table.Add({dropped.name(), std::to_string(dropped.id()), std::to_string(dropped.point_count()),
+               HumanBytes(static_cast<double>(dropped.size_bytes())),
+               time_text(dropped.dropped_at_ms()), time_text(dropped.purge_at_ms())});
+  }
+  return table.Render();
+}
+
+std::string DroppedCollectionsJson(const v1::ClusterStatusResponse& status) {
+  JsonOutput json;
+  json.Key("collections").Begin('[');
+  for (const v1::DroppedCollection& dropped : status.dropped_collections()) {
+    json.Begin('{').Key("name").Value(dropped.name()).Key("id").Value(dropped.id());
+    json.Key("points").Value(dropped.point_count()).Key("store_bytes").Value(dropped.size_bytes());
+    json.Key("dropped_at_ms").Value(dropped.dropped_at_ms());
+    json.Key("purge_at_ms").Value(dropped.purge_at_ms()).End('}');
+  }
+  json.End(']');
+  return json.Finish();
 }
 
 }  // namespace vectron::cli

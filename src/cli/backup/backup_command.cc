@@ -49,9 +49,11 @@ std::string FormatSizeMember(Json object, const char* key) {
 }
 
 std::string JobProgressText(Json job) {
-  return fmt::format("{} of {}, {} of {} shards", FormatSizeMember(job, "done_bytes"),
-                     FormatSizeMember(job, "total_bytes"), NumberMember(job, "done_shards"),
-                     NumberMember(job, "total_shards"));
+  std::string shards = fmt::format("{} of {} shards", NumberMember(job, "done_shards"),
+                                   NumberMember(job, "total_shards"));
+  if (StringMember(job, "kind") == "clone") return shards;
+  return fmt::format("{} of {}, {}", FormatSizeMember(job, "done_bytes"),
+                     FormatSizeMember(job, "total_bytes"), shards);
 }
 
 std::string JobSummaryText(Json job) {
@@ -64,6 +66,8 @@ std::string JobSummaryText(Json job) {
   }
   if (kind == "verify")
     return fmt::format("Verified {}: {}.", backup, FormatSizeMember(job, "total_bytes"));
+  if (kind == "clone")
+    return fmt::format("Created the clone {}.", job["collections"].at(0).get_string().value());
   if (kind == "delete") return fmt::format("Deleted {}.", backup);
   std::vector<std::string_view> names;
   for (const Json name : job["collections"]) names.push_back(name.get_string());
@@ -89,7 +93,8 @@ StatusOr<Json> AwaitJob(BackupClient* client, const std::string& id) {
 Status RunJob(const BackupArguments& arguments, const std::string& method, const std::string& path,
               std::string_view body = {}) {
   BackupClient client(arguments.client);
-  const std::string query = "?wait=false&target=" + net::PercentEncode(arguments.target);
+  std::string query = "?wait=false";
+  if (path.starts_with("/backups")) query += "&target=" + net::PercentEncode(arguments.target);
   VECTRON_ASSIGN_OR_RETURN(Json job, client.Call(method, path + query, body));
   const std::string id = StringMember(job, "id");
   if (arguments.no_wait) {
@@ -136,6 +141,13 @@ Status RestoreBackup(const BackupArguments& arguments) {
   }
   json.End('}');
   return RunJob(arguments, "POST", BackupPath(arguments) + "/restore", body);
+}
+
+Status CloneCollection(const BackupArguments& arguments) {
+  std::string body;
+  JsonWriter(&body).Begin('{').Key("new_name").Value(arguments.new_name).End('}');
+  const std::string path = "/collections/" + net::PercentEncode(arguments.collection) + "/clone";
+  return RunJob(arguments, "POST", path, body);
 }
 
 Status VerifyBackup(const BackupArguments& arguments) {
@@ -268,6 +280,15 @@ class BackupCommands {
 };
 
 }  // namespace
+
+void AddCloneCommand(CLI::App* admin, int* exit_code) {
+  const BackupCommands commands(admin, exit_code);
+  BackupArguments& arguments = commands.arguments();
+  CLI::App* clone = commands.Add("clone", "Copy a collection, sharing its files", CloneCollection);
+  clone->add_option("--collection", arguments.collection, "collection name or alias")->required();
+  clone->add_option("--as", arguments.new_name, "name of the clone")->required();
+  clone->add_flag("--no-wait", arguments.no_wait, "return as soon as the job is queued");
+}
 
 void AddBackupCommand(CLI::App* app, int* exit_code) {
   CLI::App* backup = app->add_subcommand("backup", "Back up and restore collections online");

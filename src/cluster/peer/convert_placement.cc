@@ -14,7 +14,7 @@ VECTRON_MAP_PROTO(uint64_t, google::protobuf::UInt64Value) { VECTRON_FIELD(value
 VECTRON_MAP_PROTO(bool, google::protobuf::BoolValue) { VECTRON_FIELD(value, value); }
 
 VECTRON_MAP_PROTO(cluster::ClusterMap, peer::ClusterMap) {
-  VECTRON_FIELDS(version, cluster_id, cluster_version, nodes, placement, tombstones);
+  VECTRON_FIELDS(version, cluster_id, cluster_version, nodes, placement, tombstones, dropped);
   VECTRON_KEYED_FIELD(collections, value.collections, config.name);
   VECTRON_KEYED_FIELD(api_keys, value.api_keys, secret_hash);
 }
@@ -47,7 +47,8 @@ VECTRON_MAP_PROTO(cluster::ClusterChange, peer::ClusterChange) {
   VECTRON_ONEOF_FIELD(create_api_key, value, cluster::CreateApiKey);
   VECTRON_ONEOF_FIELD(revoke_api_key, value, cluster::RevokeApiKey);
   VECTRON_ONEOF_FIELD(publish_collection, value, cluster::PublishCollection);
-  static_assert(std::variant_size_v<cluster::ClusterChange> == 9, "list the new change above");
+  VECTRON_ONEOF_FIELD(clone_collection, value, cluster::CloneCollection);
+  static_assert(std::variant_size_v<cluster::ClusterChange> == 10, "list the new change above");
   io.Require(message.change_case() != 0,
              "type of cluster change; this node may need a newer release");
 }

@@ -370,7 +370,7 @@ VECTRON_MAP_PROTO(cluster::AggregationResponse, peer::AggregationResponse) {
 }
 
 VECTRON_MAP_PROTO(cluster::AppendMarkerRequest, peer::AppendMarkerRequest) {
-  VECTRON_FIELDS(route);
+  VECTRON_FIELDS(route, seed_id);
 }
 VECTRON_MAP_PROTO(cluster::AppendMarkerResult, peer::AppendMarkerResult) { VECTRON_FIELDS(index); }
 
@@ -392,10 +392,10 @@ VECTRON_MAP_PROTO(cluster::FileTransferRequest, peer::FileTransferRequest) {
   using Step = cluster::FileTransferRequest::Step;
   VECTRON_FIELDS(route, read, path, offset, data);
   VECTRON_FIELD(transfer, value.transfer_id);
-  VECTRON_ENUM_FIELD(step, value.step, Step::kExport, Step::kEnd);
+  VECTRON_ENUM_FIELD(step, value.step, Step::kExport, Step::kFinishSeed);
 }
 VECTRON_MAP_PROTO(cluster::FileTransferResponse, peer::FileTransferResponse) {
-  VECTRON_FIELDS(point_count, files, data);
+  VECTRON_FIELDS(point_count, files, data, index);
 }
 
 VECTRON_MAP_PROTO(cluster::FeedRequest, peer::FeedRequest) { VECTRON_FIELDS(target, batch); }

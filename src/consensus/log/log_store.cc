@@ -695,8 +695,8 @@ Status LogStore::Write(const LogBatch& batch) {
     // StartSegment does the compaction: it copies the live entries into the segment that it starts.
     //
     // Repeat, because the second-oldest segment may also be mostly obsolete and this may be the
-    // last write for a long time. The loop copies at most a quarter of `segment_bytes` in total,
-    // the same limit that ShouldCompactOldestSegment applies to one segment.
+    // last write for a long time. After the first segment, the loop stops once it
+    // would have copied more than a quarter of `segment_bytes`.
     uint64_t copied = 0;
     for (int i = 0; i < kCopiedSegmentsMax && ShouldCompactOldestSegment(); ++i) {
       {
@@ -1029,8 +1029,10 @@ bool LogStore::ShouldCompactOldestSegment() const {
   }
   if (segments_.empty()) return false;
   const Segment& oldest = segments_.begin()->second;
-  return oldest.live_bytes <= options_.segment_bytes / 4 &&
-         total > 2 * live + options_.segment_bytes;
+  // Many live entries are usually about to be truncated, so copying them would be wasted. But those
+  // of an idle or stopped group are not, and must not keep all later segments.
+  const uint64_t factor = oldest.live_bytes <= options_.segment_bytes / 4 ? 1 : 4;
+  return total > factor * (2 * live + options_.segment_bytes);
 }
 
 Status LogStore::CopyOldestSegmentEntries(LogBatch* batch, uint64_t bytes_max) const {

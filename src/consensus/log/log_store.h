@@ -62,8 +62,8 @@ struct EntryBlock {
 // An in-memory index holds the file location of each entry, and is rebuilt at startup.
 //
 // Each segment starts with the metadata of all groups, so older segments are needed only for their
-// entries. The oldest segment is deleted when it has no live entries. If it has only a few live
-// entries, they are first copied to the newest segment.
+// entries. The oldest segment is deleted when it has no live entries. If most of the log is
+// obsolete, its live entries are first copied to the newest segment.
 //
 // The durable watermark is a position up to which the log is known to be synced. It is stored in a
 // separate file, so that recovery can detect the loss of synced records.

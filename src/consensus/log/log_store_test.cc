@@ -297,6 +297,22 @@ TEST_F(LogStoreTest, IdleLogShrinksWithLiveEntriesInSeveralSegments) {
   EXPECT_EQ(Read(kB, 1, 3), "old old old");
 }
 
+TEST_F(LogStoreTest, FullSegmentOfAnIdleGroupDoesNotKeepTheLaterOnes) {
+  options_.segment_bytes = 100'000;
+  Open();
+  const std::string data(10'000, 'x');
+  for (uint64_t i = 1; i <= 9; ++i) Append(kB, i, 1, {data});
+  for (uint64_t i = 1; i <= 1000; ++i) {
+    LogBatch batch;
+    batch.Append(kA, LogIndex(i), Block(Term(1), {data}));
+    if (i > 1) batch.Truncate(kA, LogIndex(i - 1), Term(1));
+    Write(std::move(batch));
+    ASSERT_LE(store_->disk_bytes(), 1'500'000u);
+  }
+  Open();
+  EXPECT_EQ(Read(kB, 9, 9), data);
+}
+
 TEST_F(LogStoreTest, FewOldEntriesDoNotPreventSegmentDeletion) {
   options_.segment_bytes = 100'000;
   Open();

@@ -83,8 +83,10 @@ std::string EncodeCommand(const WriteOp& op, const CommandHeader& header) {
   return encoded;
 }
 
-std::string EncodeDescriptorCommand(const ShardDescriptorPtr& descriptor) {
-  return CommandWith(*descriptor).SerializeAsString();
+std::string EncodeDescriptorCommand(const ShardDescriptorPtr& descriptor, uint64_t seed_id) {
+  pb::ShardCommand command = CommandWith(*descriptor);
+  command.set_seed_id(seed_id);
+  return command.SerializeAsString();
 }
 
 std::string EncodeFenceCommand(const Fence& fence, const ShardDescriptor& descriptor,
@@ -139,6 +141,7 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   CommandHeader& header = decoded.header;
   if (const Status read = FromProto(*message, &header); !read.ok())
     return Malformed(std::string(read.message()));
+  decoded.seed_id = message->seed_id();
   if (message->has_handover()) decoded.handover = message->handover();
   if (message->has_feed()) VECTRON_RETURN_IF_ERROR(DecodeFeed(message->mutable_feed(), &decoded));
   if (message->has_fence()) {

@@ -55,13 +55,15 @@ struct Command {
   std::optional<internal::Handover> handover = {};
   std::optional<internal::FeedBatch> feed = {};
   std::vector<WriteOp> feed_writes = {};
+  uint64_t seed_id = 0;  // See EncodeDescriptorCommand.
 };
 
 // Encodes a validated write as a log entry.
 std::string EncodeCommand(const WriteOp& op, const CommandHeader& header = {});
 // Encodes an entry that carries only the descriptor. Every replica records its state hash when it
-// applies such an entry, so that VerifyShard can compare replicas at the same log index.
-std::string EncodeDescriptorCommand(const ShardDescriptorPtr& descriptor);
+// applies such an entry, so that VerifyShard can compare replicas at the same log index. If
+// `seed_id` is nonzero, the replicas also call their MarkerHook with that id.
+std::string EncodeDescriptorCommand(const ShardDescriptorPtr& descriptor, uint64_t seed_id = 0);
 // Encodes an entry that raises the shard's fence, so that requests routed with an older cluster map
 // are rejected. The entry may be the first command in the log, so it carries the descriptor. If
 // `desired_vectors` is not null, the shard also adds and removes vector fields to match that list.

@@ -45,6 +45,12 @@ Status ReadThrough(const std::string& path) {
 
 StatusOr<StateHash> WriteSnapshot(ShardState& state, const std::string& dir,
                                   const SnapshotOptions& options) {
+  VECTRON_RETURN_IF_ERROR(BeginSnapshot(state, dir, options));
+  MutexLock lock(state.apply_mutex);
+  return FinishSnapshot(state, dir);
+}
+
+Status BeginSnapshot(ShardState& state, const std::string& dir, const SnapshotOptions& options) {
   VECTRON_RETURN_IF_ERROR(state.CheckServeable(*state.view()));
   VECTRON_RETURN_IF_ERROR(MakeDirectories(dir));
   // If this fails, older index files will do.
@@ -61,18 +67,15 @@ StatusOr<StateHash> WriteSnapshot(ShardState& state, const std::string& dir,
     if (!status.ok()) VECTRON_LOG_WARN("leaving out an index: {}", status.ToString());
     return !status.ok();
   });
-  // Flush without the lock first, so that writes wait only while the newest ones are flushed.
-  VECTRON_RETURN_IF_ERROR(state.database().Flush());
-  StateHash hash;
-  {
-    MutexLock lock(state.apply_mutex);
-    hash = state.view()->state.hash;
-    VECTRON_RETURN_IF_ERROR(state.database().Checkpoint(dir + "/store"));
-  }
   VECTRON_RETURN_IF_ERROR(CopyIndexes(std::move(indexes), IndexDirOf(dir)));
   VECTRON_RETURN_IF_ERROR(
       WriteFileAtomically(dir + kIndexBytesFile, std::to_string(IndexBytesOf(state))));
-  return hash;
+  return state.database().Flush();
+}
+
+StatusOr<StateHash> FinishSnapshot(ShardState& state, const std::string& dir) {
+  VECTRON_RETURN_IF_ERROR(state.database().Checkpoint(dir + "/store"));
+  return state.view()->state.hash;
 }
 
 Status VerifySnapshot(const std::string& dir, std::shared_ptr<storage::SharedResources> resources) {

@@ -23,6 +23,12 @@ struct SnapshotOptions {
 StatusOr<StateHash> WriteSnapshot(ShardState& state, const std::string& dir,
                                   const SnapshotOptions& options = {});
 
+// The two halves of WriteSnapshot. The first writes the indexes. The second writes the store, and
+// blocks writes only while the newest ones are flushed.
+Status BeginSnapshot(ShardState& state, const std::string& dir, const SnapshotOptions& options);
+StatusOr<StateHash> FinishSnapshot(ShardState& state, const std::string& dir)
+    ABSL_EXCLUSIVE_LOCKS_REQUIRED(state.apply_mutex);
+
 // Verifies the snapshot's store as its receiver will.
 Status VerifySnapshot(const std::string& dir, std::shared_ptr<storage::SharedResources> resources);
 // Returns the memory that the snapshot's indexes will take, or 0 if that is unknown.

@@ -53,6 +53,14 @@ Status CheckStoredVectors(const Store& store) {
   return it->status();
 }
 
+// Stores `state`, and removes what concerns only the clients and the reshardings of the original.
+void DetachFromOriginal(StoreState state, storage::WriteBatch* batch) {
+  state.resharding = {};
+  Store::PutState(state, batch);
+  Store::DeleteSessions(batch);
+  Store::DeleteChanges(batch);
+}
+
 }  // namespace
 
 SnapshotStore::SnapshotStore(std::string dir, std::unique_ptr<Store> store)
@@ -98,18 +106,23 @@ Status SnapshotStore::PrepareForImport() {
       }));
   VECTRON_RETURN_IF_ERROR(CheckStoredVectors(*store_));
   state.fence = {};
-  state.resharding = {};
   state.last_write = {};
   storage::WriteBatch batch(store_->database());
-  Store::PutState(state, &batch);
-  Store::DeleteSessions(&batch);
-  Store::DeleteChanges(&batch);
+  DetachFromOriginal(std::move(state), &batch);
   VECTRON_RETURN_IF_ERROR(
       TenantTable(store_.get()).Recount([] { return OkStatus(); }, &batch).status());
   VECTRON_RETURN_IF_ERROR(store_->database().Write(batch));
   // Neither the numbers nor the postings are validated, so they are made again.
   VECTRON_RETURN_IF_ERROR(NumberPointsAfresh(*store_));
   return PrepareForRenumbering(IndexDirOf(dir_));
+}
+
+Status SnapshotStore::PrepareForClone() {
+  VECTRON_ASSIGN_OR_RETURN(StoreState state, store_->ReadState());
+  storage::WriteBatch batch(store_->database());
+  DetachFromOriginal(std::move(state), &batch);
+  VECTRON_RETURN_IF_ERROR(store_->database().Write(batch));
+  return store_->database().Flush();
 }
 
 Status SnapshotStore::ForEachRecord(

@@ -37,6 +37,9 @@ class SnapshotStore {
   // log index, because the stored versions of points and id sets are log indexes, and later writes
   // must get higher ones.
   Status PrepareForImport();
+  // For a snapshot that this node has written, and that therefore needs no validation. Durably
+  // removes the sessions and the shard's part in reshardings, and keeps all else.
+  Status PrepareForClone();
 
  private:
   SnapshotStore(std::string dir, std::unique_ptr<Store> store);

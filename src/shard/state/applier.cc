@@ -50,7 +50,8 @@ ShardDescriptorPtr DescriptorNeededBy(const Command& command, LogIndex index,
 // Id sets are read from the store, which does not yet contain the staged writes. Entries that
 // change them therefore need a batch of their own. So does the deletion of a tenant.
 bool NeedsOwnBatch(const Command& command) {
-  if (!command.op.has_value()) return command.handover.has_value() || command.feed.has_value();
+  if (!command.op.has_value())
+    return command.handover.has_value() || command.feed.has_value() || command.seed_id != 0;
   return std::holds_alternative<ChangeIdSet>(*command.op) ||
          std::holds_alternative<DeleteTenant>(*command.op);
 }
@@ -74,6 +75,7 @@ struct Applier::Batch {
   std::vector<consensus::SessionChange> session_changes = {};
   Results results = {};
   ShardDescriptorPtr required_descriptor = {};  // If set, nothing was staged.
+  uint64_t seed_id = 0;                         // Of the last entry.
 };
 
 StatusOr<Applier::Results> Applier::Apply(ShardState& state, Entries entries) {
@@ -121,12 +123,28 @@ StatusOr<Applier::Results> Applier::ApplyBatch(ShardState& state, Entries entrie
     Store::PutSessionChanges(batch.session_changes, &batch.stage.batch());
     status = state.Commit(&batch.stage);
   }
+  if (status.ok() && batch.seed_id != 0) CallMarkerHook(batch.seed_id, state);
   if (status.ok()) return std::move(batch.results);
   // The store is unchanged, but staging has modified the session table in memory.
   StatusOr<consensus::SessionTable> sessions = batch.view->store->ReadSessions();
   if (!sessions.ok()) return failure_ = sessions.status();
   state.sessions = *std::move(sessions);
   return status;
+}
+
+void Applier::AddMarkerHook(uint64_t seed_id, std::weak_ptr<MarkerHook> hook) {
+  MutexLock lock(mutex_);
+  std::erase_if(hooks_, [](const auto& entry) { return entry.second.expired(); });
+  hooks_[seed_id] = std::move(hook);
+}
+
+void Applier::CallMarkerHook(uint64_t seed_id, ShardState& state) {
+  std::shared_ptr<MarkerHook> hook;
+  {
+    MutexLock lock(mutex_);
+    if (const auto entry = hooks_.extract(seed_id)) hook = entry.mapped().lock();
+  }
+  if (hook != nullptr) (*hook)(state);
 }
 
 Status Applier::StageEntries(Entries entries, Batch* batch) {
@@ -162,6 +180,7 @@ Status Applier::StageEntries(Entries entries, Batch* batch) {
     if ((next != nullptr || needs_own_batch || has_other_rule) && !results.empty()) break;
     batch->required_descriptor = std::move(next);
     if (batch->required_descriptor != nullptr) break;
+    batch->seed_id = command->seed_id;
     ApplyResult& result = results.emplace_back(EncodeWriteResult(0));
     VECTRON_RETURN_IF_ERROR(batch->state.RecordIfCorrupt(
         StageCommand(entry, *std::move(command), *known, batch, &result)));

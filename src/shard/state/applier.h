@@ -1,11 +1,14 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
+#include <memory>
 #include <span>
 #include <vector>
 
 #include "base/error.h"
+#include "base/mutex.h"
 #include "consensus/session_table.h"
 #include "consensus/state_machine.h"
 #include "shard/apply/command.h"
@@ -21,8 +24,11 @@ class WriteStage;
 // STALE_EPOCH if it is older, and UNAVAILABLE if it is newer. `descriptor` may be null.
 Status CheckRangeVersion(ShardId shard, const ShardDescriptorPtr& descriptor, uint64_t version);
 
+// Is called with the state's `apply_mutex` held, right after a certain entry has been applied.
+using MarkerHook = std::function<void(ShardState&)>;
+
 // Applies a shard's log entries, as many at a time as fit in one WriteStage. It needs only the
-// store: an index that is behind gets the points later. Not thread-safe.
+// store: an index that is behind gets the points later. Calls of Apply must not overlap.
 class Applier {
  public:
   // `writes` counts the clients' writes, and must outlive this object.
@@ -32,6 +38,8 @@ class Applier {
   // See Shard::Apply.
   StatusOr<std::vector<consensus::ApplyResult>> Apply(
       ShardState& state, std::span<const consensus::CommittedEntry> entries);
+  // Calls `hook`, if it still exists by then, at the next entry that has this Command::seed_id.
+  void AddMarkerHook(uint64_t seed_id, std::weak_ptr<MarkerHook> hook);
 
  private:
   using Entries = std::span<const consensus::CommittedEntry>;
@@ -44,6 +52,7 @@ class Applier {
   // descriptor, only installs that descriptor, and returns no results.
   StatusOr<Results> ApplyBatch(ShardState& state, Entries entries)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(state.apply_mutex);
+  void CallMarkerHook(uint64_t seed_id, ShardState& state);
   Status StageEntries(Entries entries, Batch* batch);
   Status StageCommand(const consensus::CommittedEntry& entry, Command command,
                       const std::string& earlier_outcome, Batch* batch,
@@ -60,6 +69,8 @@ class Applier {
   std::map<LogIndex, consensus::ApplyResult> unreported_results_;
   uint64_t scan_bytes_ = 0;  // Of the current call. See scan_bytes.h.
   Status failure_;           // Set if the session table is lost. Reopening the shard repairs it.
+  Mutex mutex_;
+  std::map<uint64_t, std::weak_ptr<MarkerHook>> hooks_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace vectron::shard

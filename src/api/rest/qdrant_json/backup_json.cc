@@ -17,20 +17,6 @@ std::string FormatBackupTime(int64_t unix_ms, const char* format = "%Y-%m-%dT%H:
   return absl::FormatTime(format, absl::FromUnixMillis(unix_ms), absl::UTCTimeZone());
 }
 
-const char* BackupJobKindName(backup::JobKind kind) {
-  switch (kind) {
-    case backup::JobKind::kCreate:
-      return "create";
-    case backup::JobKind::kRestore:
-      return "restore";
-    case backup::JobKind::kVerify:
-      return "verify";
-    case backup::JobKind::kDelete:
-      return "delete";
-  }
-  return "unknown";
-}
-
 const char* BackupJobStateName(backup::JobState state) {
   switch (state) {
     case backup::JobState::kQueued:
@@ -132,7 +118,7 @@ Status CheckSnapshotPriority(std::string_view priority) {
 std::string WriteBackupJob(const backup::JobInfo& job) {
   std::string out;
   JsonWriter json(&out);
-  json.Begin('{').Key("id").Value(job.id).Key("kind").Value(BackupJobKindName(job.kind));
+  json.Begin('{').Key("id").Value(job.id).Key("kind").Value(backup::JobKindName(job.kind));
   json.Key("target").Value(job.backup.target).Key("backup").Value(job.backup.name);
   json.Key("state").Value(BackupJobStateName(job.state)).Key("phase").Value(job.phase);
   WriteBackupError(job.error, &json);
@@ -162,6 +148,21 @@ std::string WriteBackupInfo(const backup::BackupInfo& info) {
     json.Begin('{').Key("name").Value(collection.name);
     json.Key("points_count").Value(collection.point_count);
     json.Key("shard_number").Value(collection.shard_count).End('}');
+  }
+  json.End(']').End('}');
+  return out;
+}
+
+std::string WriteDroppedCollections(const cluster::ClusterStatus& status) {
+  std::string out;
+  JsonWriter json(&out);
+  json.Begin('{').Key("collections").Begin('[');
+  for (const v1::DroppedCollection& dropped : status.dropped_collections()) {
+    json.Begin('{').Key("name").Value(dropped.name()).Key("id").Value(dropped.id());
+    json.Key("dropped_at").Value(FormatBackupTime(dropped.dropped_at_ms()));
+    json.Key("purge_at").Value(FormatBackupTime(dropped.purge_at_ms()));
+    json.Key("points_count").Value(dropped.point_count());
+    json.Key("size_bytes").Value(dropped.size_bytes()).End('}');
   }
   json.End(']').End('}');
   return out;

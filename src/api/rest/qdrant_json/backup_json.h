@@ -6,6 +6,7 @@
 #include "backup/backup_service.h"
 #include "backup/snapshots.h"
 #include "base/error.h"
+#include "cluster/placement_api.h"
 
 // JSON parsers and serializers for the backup routes and Qdrant's snapshot routes.
 
@@ -28,6 +29,7 @@ Status CheckSnapshotPriority(std::string_view priority);
 
 std::string WriteBackupJob(const backup::JobInfo& job);
 std::string WriteBackupInfo(const backup::BackupInfo& info);
+std::string WriteDroppedCollections(const cluster::ClusterStatus& status);
 std::string WriteSnapshotDescription(const backup::SnapshotInfo& info);
 
 }  // namespace vectron::api::rest
