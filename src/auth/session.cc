@@ -284,9 +284,9 @@ void Session::RecordChange(std::string_view subject, const Status& outcome) {
   if (AuditLog* const audit = control_.options_.audit)
     return audit->RecordChange(AuditEvent(subject), outcome);
   if (!always_records_changes_ || !(outcome.ok() || IsOutcomeUnknown(outcome))) return;
-  VECTRON_LOG_INFO("{} at {} asked to {}: {}",
-                   principal_.is_anonymous ? "a client" : principal_.name, peer_, subject,
-                   outcome.ok() ? "done" : "the outcome is unknown");
+  VECTRON_LOG_INFO("{}: {}, at the request of {} at {}", subject,
+                   outcome.ok() ? "done" : "the outcome is unknown",
+                   principal_.is_anonymous ? "a client" : principal_.name, peer_);
 }
 
 void Session::RecordQueued(std::string_view subject) {

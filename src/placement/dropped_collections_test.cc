@@ -8,7 +8,7 @@
 namespace vectron::placement {
 namespace {
 
-constexpr uint64_t kGiB = uint64_t{1} << 30;
+constexpr uint64_t kGibibyte = uint64_t{1} << 30;
 
 class DroppedCollectionsTest : public ::testing::Test {
  protected:
@@ -30,7 +30,7 @@ class DroppedCollectionsTest : public ::testing::Test {
   }
   void ReportFreeDisk(NodeId node, uint64_t bytes) {
     liveness_.OnHeartbeat(
-        {.node = node, .resources = {.memory_capacity_bytes = kGiB, .disk_free_bytes = bytes}},
+        {.node = node, .resources = {.memory_capacity_bytes = kGibibyte, .disk_free_bytes = bytes}},
         kNow);
   }
   // Plans and applies the purges, and returns the names of their collections.
@@ -73,12 +73,12 @@ TEST_F(DroppedCollectionsTest, ManySmallOnesDisplaceNeitherALargeOneNorTheNewest
 }
 
 TEST_F(DroppedCollectionsTest, AShortDiskPurgesTheOldestOnItsNodeUntilThereIsRoom) {
-  CreateAndDrop("elsewhere", NodeId(2), {.size_bytes = kGiB});
+  CreateAndDrop("elsewhere", NodeId(2), {.size_bytes = kGibibyte});
   for (const char* name : {"first", "second", "third"})
-    CreateAndDrop(name, NodeId(1), {.size_bytes = kGiB / 4});
+    CreateAndDrop(name, NodeId(1), {.size_bytes = kGibibyte / 4});
   ReportFreeDisk(NodeId(1), kDiskBytesBesideDroppedMin);
   EXPECT_EQ(Purge(), Names());
-  ReportFreeDisk(NodeId(1), kDiskBytesBesideDroppedMin - kGiB / 3);
+  ReportFreeDisk(NodeId(1), kDiskBytesBesideDroppedMin - kGibibyte / 3);
   EXPECT_EQ(Purge(), (Names{"first", "second"}));
   EXPECT_EQ(Purge(), Names()) << "the node has not deleted those yet";
 }

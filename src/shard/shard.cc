@@ -283,8 +283,11 @@ IndexSizes Shard::index_sizes() const {
 Status Shard::SetIndexSize(IndexSize size) {
   const ShardLoader::Current now = loader_->current();
   if (!now.has_indexes()) return OkStatus();
+  const IndexSet::Members before = now.state->indexes.members();
   const Status status = shard::SetIndexSize(*now.state, size);
-  if (HasWorkForIndexer(*now.state)) indexer_.Wake();
+  // An indexer that lacks memory calls the reclaimer, which calls this. If that woke the indexer
+  // each time, the two would never rest.
+  if (now.state->indexes.members() != before) indexer_.Wake();
   return status;
 }
 

@@ -13,6 +13,7 @@ import pytest
 from vectron_tools.polling import wait_until
 
 DIMENSION = 32
+BOOKKEEPING = ("LOG", "OPTIONS", "MANIFEST")
 
 
 def call(node, method, path, body=None, status=200):
@@ -54,9 +55,10 @@ def has_open_shard(node):
     return True
 
 
-def disk_bytes(node):
-    """Counts a file once, however many hard links it has."""
-    return sum({(info := path.stat()).st_ino: info.st_size for path in shard_files(node)}.values())
+def large_files(node):
+    """Returns the size of each file that is not mere bookkeeping, by inode."""
+    files = (path.stat() for path in shard_files(node) if not path.name.startswith(BOOKKEEPING))
+    return {info.st_ino: info.st_size for info in files}
 
 
 @pytest.mark.parametrize("kind", ["hnsw", "ivf"])
@@ -66,14 +68,17 @@ def test_a_clone_shares_files_and_indexes_and_is_independent(cluster, run, kind)
     call(node, "PUT", "c/index?wait=true", {"field_name": "parity", "field_schema": "integer"})
     call(node, "PUT", "c/vectors/added", {"dense": {"size": 2, "distance": "Dot"}})
     call(node, "PUT", "c/points/vectors", {"points": [{"id": 1, "vector": {"added": [1, 2]}}]})
-    call(node, "POST", "c/clone", {"new_name": "first"})  # This also flushes the original.
-    before = [disk_bytes(each) for each in cluster.nodes]
+    for each in cluster.nodes:
+        wait_until(lambda each=each: call(each, "GET", "c")["status"] == "green")
+    node.client("admin", "compact", "--collection", "c")  # No compaction is due afterwards.
+    before = [large_files(each) for each in cluster.nodes]
 
     cloned = run("admin", "clone", "--collection", "c", "--as", "copy", "--url", node.http_url)
     assert cloned.returncode == 0, cloned.stderr
 
-    for each, size in zip(cluster.nodes, before):
-        assert disk_bytes(each) < 1.2 * size
+    for each, old in zip(cluster.nodes, before):
+        added = sum(size for inode, size in large_files(each).items() if inode not in old)
+        assert added < 0.1 * sum(old.values())
     info, original = call(node, "GET", "copy"), call(node, "GET", "c")
     for key in ("config", "payload_schema", "points_count", "vector_indexes"):
         assert info[key] == original[key]
@@ -85,7 +90,7 @@ def test_a_clone_shares_files_and_indexes_and_is_independent(cluster, run, kind)
     for each in cluster.nodes:
         each.kill9()
     cluster.up()
-    assert (count(node, "c"), count(node, "first"), count(node, "copy")) == (0, 10_000, 10_001)
+    assert (count(node, "c"), count(node, "copy")) == (0, 10_001)
     is_odd = {"must": [{"key": "parity", "match": {"value": 1}}]}
     for each in cluster.nodes:
         assert count(each, "copy", filter=is_odd) == 5_000
@@ -213,7 +218,7 @@ def test_undelete_after_a_restart_and_a_reuse_of_the_name(cluster):
         "undelete collection c as old",
         "purge dropped collection c",
     ):
-        assert f"asked to {change}: done" in node.log()
+        assert f"{change}: done, at the request of a client at 127." in node.log()
 
 
 def test_a_dropped_collection_closes_and_is_purged_when_its_time_is_up(make_server):

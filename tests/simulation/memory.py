@@ -44,11 +44,13 @@ class MemoryPressure:
         self._restorer = None
         self._kinds = {}  # of the index, as each node last reported it
 
-    def start(self, faults):
-        """Checks a restore on nodes with little memory. Returns tasks that run until the stop."""
+    def check_restore(self):
+        """Few restores complete under faults, so call this before anything disturbs the nodes."""
         self._use(GROWN_BYTES)
-        # Few restores complete under faults, so this one comes before them.
         self._world.wait_until("a restore with little memory", lambda: self._restore(1))
+
+    def start(self, faults):
+        """Returns tasks that run until the stop."""
         if not faults.is_aimed:
             # A restart draws a new limit, and the others make nodes receive replicas.
             faults.names += [

@@ -34,6 +34,9 @@ def run(cluster, check_history):
         chunks.replace_across_election()
 
     stop = Stop(world)
+    pressure = memory.MemoryPressure(cluster, documents, stop)
+    if varies_memory:
+        pressure.check_restore()
 
     def run_client(workload, pause_s):
         # A client mostly stays with its node, so that a partition does not hold up all clients.
@@ -80,7 +83,6 @@ def run(cluster, check_history):
     if can_clone and world.rng.random() < 0.5:
         tasks.append(world.spawn(Copies(cluster, documents, stop).run))
 
-    pressure = memory.MemoryPressure(cluster, documents, stop)
     if varies_memory:
         tasks += pressure.start(faults)
     tasks += _start_faults(cluster, faults)

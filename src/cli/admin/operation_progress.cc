@@ -214,6 +214,8 @@ StatusOr<OperationProgress> ProgressOf(const v1::RemovePlacementMember& change,
 bool IsLongRunning(const v1::ChangeClusterRequest& change) {
   return !change.has_transfer_leadership() && !change.has_undrain_node() &&
          !change.has_remove_node() && !change.has_resume_expiry() &&
+         !change.has_rename_collection() && !change.has_undelete_collection() &&
+         !change.has_purge_collection() &&
          !(change.has_reshard() && change.reshard().shard_count() == 0);
 }
 
