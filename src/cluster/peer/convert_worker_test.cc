@@ -33,8 +33,8 @@ TEST(ConvertWorkerTest, RejectsUnknownEnumsAndOperations) {
   EXPECT_THAT(DecodeErrorOf<SearchRequest>(search), HasSubstr("example scoring"));
   search.mutable_read()->set_consistency(static_cast<peer::ReadOptions::Consistency>(9));
   EXPECT_THAT(DecodeErrorOf<SearchRequest>(search), HasSubstr("consistency"));
-  EXPECT_THAT(DecodeErrorOf<WriteRequest>({}), HasSubstr("unknown operation"));
-  EXPECT_THAT(DecodeErrorOf<AggregationRequest>({}), HasSubstr("unknown aggregation"));
+  EXPECT_THAT(DecodeErrorOf<WriteRequest>({}), HasSubstr("invalid operation"));
+  EXPECT_THAT(DecodeErrorOf<AggregationRequest>({}), HasSubstr("invalid aggregation"));
 }
 
 TEST(ConvertWorkerTest, RejectsMalformedVectorsIdsAndPaths) {
@@ -46,7 +46,7 @@ TEST(ConvertWorkerTest, RejectsMalformedVectorsIdsAndPaths) {
   EXPECT_THAT(DecodeErrorOf<GetRequest>(get), HasSubstr("payload path"));
   get.Clear();
   get.add_ids()->set_text("\xff");
-  EXPECT_THAT(DecodeErrorOf<GetRequest>(get), HasSubstr("UTF-8"));
+  EXPECT_THAT(DecodeErrorOf<GetRequest>(get), HasSubstr("invalid id"));
 }
 
 TEST(ConvertWorkerTest, RejectsRecordArraysOfDifferentLengths) {
