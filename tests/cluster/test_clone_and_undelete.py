@@ -1,5 +1,6 @@
 """Clones, renames, drops, undeletes and purges collections."""
 
+import collections
 import concurrent.futures
 import contextlib
 import itertools
@@ -12,7 +13,7 @@ import pytest
 
 from vectron_tools.polling import wait_until
 
-DIMENSION = 32
+DIMENSION = 256  # Vectors this wide are in files that no routine compaction rewrites.
 BOOKKEEPING = ("LOG", "OPTIONS", "MANIFEST")
 
 
@@ -55,30 +56,28 @@ def has_open_shard(node):
     return True
 
 
-def large_files(node):
-    """Returns the size of each file that is not mere bookkeeping, by inode."""
-    files = (path.stat() for path in shard_files(node) if not path.name.startswith(BOOKKEEPING))
-    return {info.st_ino: info.st_size for info in files}
+def shared_fraction(node):
+    """Returns the part of the shards' bytes, except bookkeeping, that belongs to several shards."""
+    files = [path.stat() for path in shard_files(node) if not path.name.startswith(BOOKKEEPING)]
+    counts = collections.Counter(info.st_ino for info in files)
+    shared = sum(info.st_size for info in files if counts[info.st_ino] > 1)
+    return shared / sum(info.st_size for info in files)
 
 
 @pytest.mark.parametrize("kind", ["hnsw", "ivf"])
 def test_a_clone_shares_files_and_indexes_and_is_independent(cluster, run, kind):
     node = cluster.nodes[0]
-    create(node, "c", 10_000, shard_number=2, hnsw_config={"kind": kind, "m": 8})
+    create(node, "c", 4_000, shard_number=2, hnsw_config={"kind": kind, "m": 8})
     call(node, "PUT", "c/index?wait=true", {"field_name": "parity", "field_schema": "integer"})
     call(node, "PUT", "c/vectors/added", {"dense": {"size": 2, "distance": "Dot"}})
     call(node, "PUT", "c/points/vectors", {"points": [{"id": 1, "vector": {"added": [1, 2]}}]})
     for each in cluster.nodes:
         wait_until(lambda each=each: call(each, "GET", "c")["status"] == "green")
-    node.client("admin", "compact", "--collection", "c")  # No compaction is due afterwards.
-    before = [large_files(each) for each in cluster.nodes]
 
     cloned = run("admin", "clone", "--collection", "c", "--as", "copy", "--url", node.http_url)
     assert cloned.returncode == 0, cloned.stderr
 
-    for each, old in zip(cluster.nodes, before):
-        added = sum(size for inode, size in large_files(each).items() if inode not in old)
-        assert added < 0.1 * sum(old.values())
+    assert min(map(shared_fraction, cluster.nodes)) > 0.9
     info, original = call(node, "GET", "copy"), call(node, "GET", "c")
     for key in ("config", "payload_schema", "points_count", "vector_indexes"):
         assert info[key] == original[key]
@@ -86,14 +85,14 @@ def test_a_clone_shares_files_and_indexes_and_is_independent(cluster, run, kind)
     call(node, "PATCH", "copy", {"metadata": {"a": 1}})
     call(node, "POST", "c/points/delete", {"filter": {}})
     node.client("admin", "compact", "--collection", "c")
-    call(node, "PUT", "copy/points", {"points": [point(10_000)]})
+    call(node, "PUT", "copy/points", {"points": [point(4_000)]})
     for each in cluster.nodes:
         each.kill9()
     cluster.up()
-    assert (count(node, "c"), count(node, "copy")) == (0, 10_001)
+    assert (count(node, "c"), count(node, "copy")) == (0, 4_001)
     is_odd = {"must": [{"key": "parity", "match": {"value": 1}}]}
     for each in cluster.nodes:
-        assert count(each, "copy", filter=is_odd) == 5_000
+        assert count(each, "copy", filter=is_odd) == 2_000
         hits = call(each, "POST", "copy/points/query", {"query": point(7)["vector"]})["points"]
         assert hits[0]["id"] == 7
     assert call(node, "GET", "copy/points/1")["vector"]["added"] == [1, 2]

@@ -191,6 +191,7 @@ def test_truncated_store_file_fails_only_its_collection(server, vectors, tmp_pat
 
     code, body = server.http("DELETE", f"/collections/{COLLECTION}")
     assert code == 200 and body["result"] is True, body
+    server.call("POST", f"/collections/{COLLECTION}/purge", {})
     wait_until(lambda: not table.exists())
     assert server.http("PUT", f"/collections/{COLLECTION}", settings)[0] == 200
     assert server.http("PUT", f"/collections/{COLLECTION}/points", points)[0] == 200

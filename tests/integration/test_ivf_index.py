@@ -130,6 +130,7 @@ def test_kind_changes_online_and_survives_split_backup_and_erasure(make_server, 
     wait_until(lambda: server.call("GET", PATH)["vector_indexes"][""]["ivf_shards_count"] == 2)
     server.call("POST", "/backups", {"name": "b"})
     server.call("DELETE", PATH)
+    server.call("POST", f"{PATH}/purge", {})
     server.call("POST", "/backups/b/restore", {})
     assert recall(server, rows, queries) >= 0.95
 
@@ -226,10 +227,10 @@ def test_graph_that_no_longer_fits_is_replaced_at_startup(make_server, grpc_api)
 @pytest.mark.parametrize("kind", ["hnsw", "ivf"])
 def test_effort_follows_the_recall_target(make_server, kind):
     server = make_server(env=SMALL_THRESHOLDS).start()
-    # Easy data exceeds any target, and IVF needs more dimensions than this graph to find it hard.
-    size = 128 if kind == "ivf" else 24
+    # Easy data exceeds any target.
+    size = 128
     rows = make_rows(3_000, size, 1, rank=size)
-    create(server, size, hnsw_config={"kind": kind, "m": 4, "recall": 0.8})
+    create(server, size, hnsw_config={"kind": kind, "recall": 0.8})
     upsert(server, rows)
     wait_for_index(server, kind, "pinned")
 

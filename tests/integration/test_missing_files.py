@@ -144,4 +144,6 @@ def test_crash_during_create_and_drop_leaves_no_partial_collection(server):
             assert count(server, name) in (0, 1, 50), name
             if name != "kept":
                 assert server.http("DELETE", f"/collections/{name}")[0] == 200
+    for dropped in server.call("GET", "/dropped-collections")["collections"]:
+        server.call("POST", f"/collections/{dropped['name']}/purge", {})
     wait_until(lambda: len(list((server.data_dir / "shards").glob("shard-*"))) == 1)

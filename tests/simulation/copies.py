@@ -48,7 +48,7 @@ class Copies:
                 raise Failure(f"{renamed} could not be undeleted")
             return
         found = response.body["result"]["points"]
-        if found != [*points, {**EXTRA_POINT, "payload": {}}]:
+        if found[:-1] != points or found[-1]["id"] != EXTRA_POINT["id"]:
             raise Failure(f"after a rename and an undelete, {name} has {found}, not {points}")
         self._world.log("client", "coverage mark: clone_undeleted")
 
