@@ -202,7 +202,9 @@ class ProtoReader {
   template <typename T>
   void Field(T& member, const auto& message, auto field) {
     if constexpr (IsOptional<T>) {
-      if (field.IsSetIn(message)) Convert(field.get(message), &member.emplace());
+      // Clang does not take every nested struct for default-constructible, as emplace() requires.
+      if (field.IsSetIn(message))
+        Convert(field.get(message), &member.emplace(typename T::value_type{}));
     } else {
       Convert(field.get(message), &member);
     }
