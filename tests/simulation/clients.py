@@ -65,6 +65,7 @@ class Registers(Workload):
     PATH = f"/collections/{NAME}"
     DIMENSION = 2
     POINTS = (1, 2, 3)
+    SEARCH = ("query", {"query": [1, 1], "params": {"exact": True}})
 
     def __init__(self, cluster):
         super().__init__(cluster)
@@ -72,10 +73,23 @@ class Registers(Workload):
         # Each takes a node, and returns whether it succeeded. Some are listed more than once.
         self.operations = [self._upsert] * 4 + [self._delete, self._get, self._get, self.read_all]
 
+    def search_behind_a_partition(self):
+        """A node that has missed a write searches its own replica before it can confirm the read."""
+        cluster, world = self._cluster, self._cluster.world
+        node, *others = self._rng.sample(cluster.nodes, len(cluster.nodes))
+        links = [link for other in others for link in ((node, other), (other, node))]
+        for duration in (20 * MS, 6 * SECOND):  # The first read is confirmed late, the other never.
+            world.wait_until("a search", lambda: self._read(node, *self.SEARCH))
+            with cluster.network.cutting(links):
+                self._upsert(others[0])
+                search = world.spawn(self._read, node, *self.SEARCH)
+                world.wait(duration)
+            world.wait_until("the search to end", lambda search=search: search.dead)
+
     def read_all(self, node):
-        path, body = self._rng.choice(
-            [("scroll", {}), ("query", {"query": [1, 1], "params": {"exact": True}})]
-        )
+        return self._read(node, *self._rng.choice([("scroll", {}), self.SEARCH]))
+
+    def _read(self, node, path, body):
         body = {**body, "limit": 100, "with_payload": True}
         response = self._cluster.request(node, "POST", f"{self.PATH}/points/{path}", body)
         if response.status == 200:
@@ -248,6 +262,18 @@ class Documents:
         if (recall := statistics.mean(recalls[1:])) < self.RECALL_MIN:
             raise Failure(f"graph searches through {node.name} have a recall of {recall:.2f}")
         return True
+
+    def thin_out(self, node):
+        """Deletes most points, so that IVF lists dissolve, and searches for each of the others."""
+        deleted = self._rng.sample(self._certain, len(self._certain) * 7 // 8)
+        self._certain = [point for point in self._certain if point not in deleted]
+        changes = dict.fromkeys(point["id"] for point in deleted)
+        self._write(changes, node, "POST", "points/delete", {"points": list(changes)})
+        self._world.wait(3 * SECOND)
+        self.insert(node, len(deleted))
+        self._world.wait(SECOND)
+        for point in self._certain[: len(deleted) // 7]:
+            self._query(node, point["vector"][""], self.WIDE)
 
     def _insert_batch(self, node):
         """Inserts enough points to be indexed in bulk."""

@@ -33,6 +33,11 @@ def run(cluster, check_history):
     if has_tenants:
         chunks.replace_across_election()
 
+    if cluster.focus == "ivf" and world.rng.random() < 0.5:
+        documents.thin_out(cluster.any_node())
+    if cluster.focus is None and world.rng.random() < 0.3:
+        registers.search_behind_a_partition()
+
     stop = Stop(world)
     pressure = memory.MemoryPressure(cluster, documents, stop)
     if varies_memory:

@@ -30,7 +30,7 @@ TEST(ConvertWorkerTest, RejectsSearchOptionFromNewerVersion) {
 TEST(ConvertWorkerTest, RejectsUnknownEnumsAndOperations) {
   peer::SearchRequest search;
   search.add_queries()->mutable_examples()->set_kind(static_cast<peer::ExampleScoring::Kind>(257));
-  EXPECT_THAT(DecodeErrorOf<SearchRequest>(search), HasSubstr("example scoring"));
+  EXPECT_THAT(DecodeErrorOf<SearchRequest>(search), HasSubstr("invalid kind"));
   search.mutable_read()->set_consistency(static_cast<peer::ReadOptions::Consistency>(9));
   EXPECT_THAT(DecodeErrorOf<SearchRequest>(search), HasSubstr("consistency"));
   EXPECT_THAT(DecodeErrorOf<WriteRequest>({}), HasSubstr("invalid operation"));
