@@ -81,7 +81,9 @@ class Node(Machine):
     def _on_exit(self, code):
         self.world.log(self.name, f"exited with code {code}")
         was_stopped = self._stop_count and code in (0, -signal.SIGTERM, 128 + signal.SIGTERM)
-        if not was_stopped and (code <= 0 or not self.may_exit):
+        # A new node has no data to serve, so it gives up if it cannot even record that it has joined.
+        may_exit = self.may_exit or "identity.tmp: No space left" in self._log.text
+        if not was_stopped and (code <= 0 or not may_exit):
             raise Failure(f"{self.name} exited with code {code}")
         self.exit_log = None if was_stopped else self._log.text
         self.world.at(self.world.now + RESTART_DELAY, self.serve)
