@@ -21,10 +21,15 @@ class Copies:
 
     def run(self):
         while not self._stop.wait(1):
-            name = f"clone-{self._world.now}"
-            clone = self._request("POST", Documents.NAME, "/clone?wait=true", {"new_name": name})
-            if clone.status == 200:
-                self._check(name, clone)
+            self.run_once()
+
+    def run_once(self):
+        """Returns whether the clone could be made."""
+        name = f"clone-{self._world.now}"
+        clone = self._request("POST", Documents.NAME, "/clone?wait=true", {"new_name": name})
+        if clone.status == 200:
+            self._check(name, clone)
+        return clone.status == 200
 
     def _check(self, name, clone):
         def scroll():

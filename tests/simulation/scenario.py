@@ -85,8 +85,9 @@ def run(cluster, check_history):
 
     # A clone that is made while a node is down has too few replicas to survive the loss of a disk.
     can_clone = cluster.starts_upgraded and not faults.is_destructive and not varies_memory
+    copies = Copies(cluster, documents, stop)
     if can_clone and world.rng.random() < 0.5:
-        tasks.append(world.spawn(Copies(cluster, documents, stop).run))
+        tasks.append(world.spawn(copies.run))
 
     if varies_memory:
         tasks += pressure.start(faults)
@@ -100,6 +101,9 @@ def run(cluster, check_history):
         if varies_memory:
             pressure.end()
         _await_recovery(cluster, workloads, id_sets)
+        # By chance alone, too few runs would complete one.
+        if cluster.focus == "ivf":
+            world.wait_until("a clone", copies.run_once)
         if has_tenants:
             world.wait_until("points to expire", lambda: expiring.check(cluster.any_node()))
     except Failure:
