@@ -243,6 +243,11 @@ class Documents:
         plans, _ = self._query(node, self._vector(), self.EXACT, limit=len(self._versions))
         return plans is not None
 
+    def check_latest(self, node):
+        """Searches the indexes for the last points. An exact search would read the store instead."""
+        queries = [point["vector"][""] for point in self._certain[-28:]]
+        return all(self._query(node, query, self.WIDE)[0] is not None for query in queries)
+
     def check_graphs(self, node):
         """Checks the recall of the graphs or lists of `node`. Returns whether it searched them.
 
@@ -278,6 +283,12 @@ class Documents:
         self._world.wait(SECOND)
         for point in self._certain[: len(deleted) // 7]:
             self._query(node, point["vector"][""], self.WIDE)
+
+    def trickle(self, node):
+        """Inserts single points, which wait in an index's queue, and searches for each at once."""
+        for _ in range(6):
+            if self.insert(node, 1):
+                self._query(node, self._certain[-1]["vector"][""], self.WIDE)
 
     def _insert_batch(self, node):
         """Inserts enough points to be indexed in bulk."""

@@ -2,6 +2,7 @@
 
 from simulation import memory
 from simulation.clients import Documents, IdSets, Metadata, Registers, Stop
+from simulation.cluster import Node
 from simulation.copies import Copies
 from simulation.faults import SWITCH_LOG, Faults
 from simulation.tenants import Chunks, Expiring
@@ -35,6 +36,8 @@ def run(cluster, check_history):
 
     if cluster.focus == "ivf" and world.rng.random() < 0.5:
         documents.thin_out(cluster.any_node())
+    elif cluster.focus == "ivf":
+        _crash_with_queued_vectors(cluster, documents)
     if cluster.focus is None and world.rng.random() < 0.3:
         registers.search_behind_a_partition()
 
@@ -137,6 +140,26 @@ def _create_collection(cluster, workload):
             cluster.request(cluster.any_node(), "PUT", workload.PATH, body).status in (200, 409)
         ),
     )
+
+
+def _crash_with_queued_vectors(cluster, documents):
+    """Writes while the indexes are being saved, and checks what each node has after a crash."""
+    world = cluster.world
+    for node in cluster.nodes[:3]:
+        tasks = [world.spawn(documents.trickle, node) for _ in range(3)]
+        world.wait_until("the inserts", lambda tasks=tasks: all(task.dead for task in tasks))
+        # These inserts come too late for a checkpoint, and are too few to cause another.
+        node.disk.slowdown = 20
+        world.wait(2 * SECOND)
+        world.spawn(documents.insert, node, 8)
+        world.wait(3 * SECOND, node.disk.on_index_sync.append)
+        node.disk.on_index_sync.clear()
+        documents.insert(cluster.any_node(), 2)
+        node.disk.slowdown = 1
+        world.wait(3 * SECOND)
+        node.hold(Node.kill)
+        node.release(0, None)
+        world.wait_until("a search after a crash", lambda node=node: documents.check_latest(node))
 
 
 def _start_faults(cluster, faults):
