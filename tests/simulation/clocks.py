@@ -1,4 +1,5 @@
-"""A run in which one node's clock is wrong, at boot and later, while points are due to expire.
+"""A run in which one node's clock is wrong, at boot and later, while points are due to expire and
+a dropped collection is kept.
 
 It also has clusters of one and two nodes, in which no majority can outvote that clock.
 """
@@ -7,7 +8,7 @@ import datetime
 import itertools
 
 from simulation.clients import Stop
-from simulation.cluster import Node
+from simulation.cluster import OLD_RELEASE_FLAG, Node
 from simulation.machine import BOOT_TIME, WALL_OFFSET
 from simulation.world import SECOND, Failure
 
@@ -58,6 +59,7 @@ def run(cluster):
     """Runs as a task of the cluster's world. Raises Failure if a check fails."""
     world, rng = cluster.world, cluster.world.rng
     for node in cluster.nodes:
+        node.arguments = [each for each in node.arguments if each != OLD_RELEASE_FLAG]
         node.serve()
     brief = Lifetimes(cluster, "brief", 6 * SECOND)
     workloads = [
@@ -67,6 +69,8 @@ def run(cluster):
     ]
     for workload in workloads:
         world.wait_until("the creation of a collection", workload.create)
+    _repeat(cluster, "PUT", "", {"vectors": {}}, (200, 409))
+    _repeat(cluster, "DELETE", "")
     stop = Stop(world)
 
     def run_client(workload):
@@ -87,7 +91,20 @@ def run(cluster):
     world.wait_until("points to expire", lambda: brief.read() == set())
     for workload in workloads:
         world.wait_until("a last read", lambda workload=workload: workload.read() is not None)
+    _repeat(cluster, "POST", "/undelete", {}, (200, 404))
+    if _repeat(cluster, "GET", "", None, (200, 404)).status == 404:
+        raise Failure("a dropped collection was purged before its time")
     world.wait_until("equal replicas", lambda: cluster.admin("verify")[0] == 0)
+
+
+def _repeat(cluster, method, path, body=None, statuses=(200,)):
+    """Sends a request for the collection that is dropped, until it gets one of `statuses`."""
+
+    def attempt():
+        response = cluster.request(cluster.any_node(), method, f"/collections/dropped{path}", body)
+        return response.status in statuses and response
+
+    return cluster.world.wait_until(f"{method} {path} of the dropped collection", attempt)
 
 
 def _set_clock(cluster, victim, error):
