@@ -74,6 +74,7 @@ nav:
       - guides/quantization.md
       - guides/multitenancy.md
       - guides/access-control.md
+      - guides/derived-vectors.md
       - guides/changing-models.md
       - guides/console.md
       - guides/*.md

@@ -16,6 +16,7 @@ _COMMANDS = {
     "search": ("vectron.data.cli", "Search a collection by text"),
     "mcp": ("vectron.data.cli", "Offer search over the Model Context Protocol"),
     "duplicates": ("vectron.data.cli", "List the groups of nearly equal vectors"),
+    "model": ("vectron.data.cli", "Change the embedding model of a collection"),
     "export": ("vectron.data.cli", "Write a collection to a directory"),
     "migrate": ("vectron.data.cli", "Copy collections from Qdrant"),
     "serve-embeddings": ("vectron.embedding_server", "Serve local embedding and reranking models"),

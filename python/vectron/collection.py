@@ -16,7 +16,7 @@ import msgspec
 from numpy.typing import ArrayLike
 
 from vectron.data import collection as stored
-from vectron.data import duplicates, frame, points, text
+from vectron.data import derived, duplicates, frame, points, text
 from vectron.data.client import GrpcClient
 from vectron.data.errors import TransferError
 from vectron.data.rest import QdrantClientRest, Retrier, collection_path
@@ -136,7 +136,8 @@ class Collection:
             ids: Distinct unsigned integers or strings. The default is the column `id`, or else
                 random UUIDs.
             texts: The default is the column `text`. They are stored in the payload, and embedded
-                by the collection's model in the rows that have no vector. They get a text index if
+                by the collection's model in the rows that have no vector. If the first rows have
+                none, the server derives all vectors from now on, also when a text is edited. They get a text index if
                 the collection is new or this argument is given.
             vectors: Of the shape (rows, dimension), rounded to float32. A row can also have None, a
                 matrix, or {"indices", "values"}. A dict gives them for each named vector field. The
@@ -158,13 +159,17 @@ class Collection:
         if needs_index and not has_bm25:
             self._rest.create_indexes(self.name, text.missing_index(self.name, info, data.text))
         models = info["config"].get("embedding_models", {}) | text.models(None, has_bm25)
-        models = models if data.text is not None else {}
-        if vectors is None and text.vector_fields(info) and not (data.vectors or models):
+        sources = derived.sources(info)
+        models = {k: v for k, v in models.items() if data.text is not None and k not in sources}
+        if texts is not None and sources and not models:
+            if not any(text.payload_path(data.text) in each for each in sources.values()):
+                raise ValueError(f"{self.name} derives no vector from the field '{data.text}'")
+        if vectors is None and text.vector_fields(info) and not (data.vectors or models or sources):
             raise ValueError(
                 f"{self.name} has vectors, but the rows have none, and no text for a model. Name "
                 "their column with vectors=, or pass vectors={} to store points without any"
             )
-        is_embedding = models.keys() - {default_field, *data.vectors}
+        is_embedding = sources or models.keys() - {default_field, *data.vectors}
         size = _TEXT_BATCH_SIZE if is_embedding else _BATCH_SIZE
         limits = info["config"].get("strict_mode_config") or {}
         size = min(size, limits.get("enabled") and limits.get("upsert_max_batchsize") or size)
@@ -301,6 +306,8 @@ class Collection:
             )
         distance = {"distance": self._distance or "Cosine"}
         dense, sparse = {text.DENSE: distance | {"model": self._model}} if self._model else {}, {}
+        if self._model and data.text is not None and not {None, text.DENSE} & data.vectors.keys():
+            dense[text.DENSE]["source"] = text.payload_path(data.text)
         for field in data.vectors:
             vector = data.first_vector(field)
             kind, size = points.vector_shape(vector)

@@ -490,6 +490,12 @@ void Session::Embed(std::string collection, std::vector<gateway::TextSlot> slots
           std::move(slots), role);
 }
 
+void Session::Fill(std::string collection, gateway::FillRequest request, RequestOptions options,
+                   Callback<gateway::FillResult> done) {
+  Forward(Operation::kWrite, &Gateway::Fill, std::move(collection), std::move(options),
+          std::move(done), std::move(request));
+}
+
 // Reads ---------------------------------------------------------------------
 
 void Session::Search(std::string collection, std::vector<SearchQuery> queries, Select select,

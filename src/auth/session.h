@@ -80,6 +80,8 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
                       Callback<cluster::CollectionInfo> done) override;
   void Write(std::string collection, WriteOp op, gateway::RequestOptions options,
              Callback<gateway::MergedWriteResult> done) override;
+  void Fill(std::string collection, gateway::FillRequest request, gateway::RequestOptions options,
+            Callback<gateway::FillResult> done) override;
   void Embed(std::string collection, std::vector<gateway::TextSlot> slots, TextRole role,
              gateway::RequestOptions options, Callback<gateway::EmbedResult> done) override;
   // Audits a write that removes points, vectors or payloads, because a filter may match them all.

@@ -69,7 +69,7 @@ StatusOr<ShardExport> ExportFromAnyReplica(const ClusterAccess& cluster,
   return error;
 }
 
-// Fails if a vector field was added to or removed from the collection. Shard snapshots from before
+// Fails if a vector field was added, removed or given another model. Shard snapshots from before
 // and after such a change could not be restored together.
 Status CheckVectorFieldsUnchanged(const ClusterAccess& cluster, const cluster::CollectionInfo& info,
                                   Job* job) {
@@ -79,7 +79,7 @@ Status CheckVectorFieldsUnchanged(const ClusterAccess& cluster, const cluster::C
   const std::vector<VectorConfig>& before = info.config.vectors;
   const std::vector<VectorConfig>& now = current->config.vectors;
   const auto is_same = [](const VectorConfig& a, const VectorConfig& b) {
-    return a.name == b.name && a.added_version == b.added_version;
+    return IsSameVectorSpace(a, b) && a.added_version == b.added_version;
   };
   if (std::equal(before.begin(), before.end(), now.begin(), now.end(), is_same)) return OkStatus();
   return MakeError(

@@ -26,6 +26,11 @@ struct ShardRoute {
   ShardId shard;
   uint64_t version = 0;
   CatalogLookup catalog = {};  // Lets the shard reject requests based on stale collection metadata.
+  // For a read that involves vectors: HashDerivedFields of the collection as the gateway knows it,
+  // and the version of the shard's fence there. The shard answers only if it has the same fields,
+  // so a query is never compared with the vectors of another model.
+  std::optional<uint64_t> derived_fields_hash = {};
+  uint64_t fence_version = 0;
 };
 
 struct ReadOptions {

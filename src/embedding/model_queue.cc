@@ -175,7 +175,12 @@ void ModelQueue::RunBatches() {
 std::deque<ModelQueue::JobPtr>::iterator ModelQueue::FindNextJob() {
   auto first = queue_.end();
   const TimePoint now = runtime_.Now();
+  const bool has_room_for_background =
+      running_models_.size() < std::max<size_t>(concurrency_ - 1, 1) &&
+      std::all_of(queue_.begin(), queue_.end(),
+                  [](const JobPtr& job) { return job->request.is_background; });
   for (auto job = queue_.begin(); job != queue_.end(); ++job) {
+    if ((*job)->request.is_background && !has_room_for_background && !is_stopping_) continue;
     if (((*job)->paused_until > now || (*job)->is_trial_running) && !is_stopping_) continue;
     const gateway::EmbeddingRequest& request = (*job)->request;
     const auto is_same = [&](const std::string& model) {
@@ -242,6 +247,8 @@ void ModelQueue::RetryOrFail(Batch batch, const ProviderClient::Result& result) 
       return FailJob(batch.job, error);
   } else if (!TryReduce(&batch)) {
     const size_t index = batch.texts.front();
+    if (job.request.on_rejected)
+      return job.request.on_rejected(index, std::string(error.message()));
     const size_t query_bytes = job.request.rerank_query.size();
     return FailJob(
         batch.job,
@@ -313,7 +320,7 @@ void ModelQueue::Sweep() {
   {
     MutexLock lock(mutex_);
     for (const JobPtr& job : std::vector(queue_.begin(), queue_.end())) {
-      if (job->paused_until != TimePoint()) wake_.NotifyAll();
+      if (job->paused_until != TimePoint() || job->request.is_background) wake_.NotifyAll();
       Status status = CheckJob(*job);
       if (status.ok()) continue;
       FailJob(job, std::move(status));

@@ -22,7 +22,8 @@ namespace vectron::embedding {
 // nothing, so a stalled provider delays only its own requests.
 //
 // Requests take turns, one batch at a time, so a query does not wait for a whole bulk write. No
-// client gets two turns in a row while another waits.
+// client gets two turns in a row while another waits. A background request gets a turn only if no
+// other request waits, not even for a rate limit.
 //
 // A batch whose input the provider rejects is split in halves, until a single text is rejected. But
 // one long stored text must not fail every query that finds it. So a reranker first gets the

@@ -8,6 +8,11 @@ vectron_library(vectron_gateway
     collection_requests.cc
     core.cc
     decode_budget.cc
+    embedding/backfiller.cc
+    embedding/derived_write.cc
+    embedding/fill.cc
+    embedding/model_change.cc
+    embedding/text_embedding.cc
     expiry_check.cc
     fallback_resolver.cc
     filtered_write.cc
@@ -44,7 +49,6 @@ vectron_library(vectron_gateway
     shard_views.cc
     strict_mode.cc
     tenancy.cc
-    text_embedding.cc
     write_request.cc
     write_sessions.cc
   DEPS vectron_model vectron_proto_v1

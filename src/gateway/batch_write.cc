@@ -7,10 +7,10 @@
 #include <utility>
 
 #include "gateway/catalog_snapshot.h"
+#include "gateway/embedding/text_embedding.h"
 #include "gateway/filtered_write.h"
 #include "gateway/merge.h"
 #include "gateway/partial_write.h"
-#include "gateway/text_embedding.h"
 
 namespace vectron::gateway {
 namespace {
@@ -98,7 +98,7 @@ void RunWrite(DataGateway* gateway, std::string collection, WriteRequest request
               RequestOptions options, Callback<MergedWriteResult> done) {
   if (!request.tenants.empty()) options.tenants = request.tenants;
   std::vector<TextSlot> slots;
-  TakeTexts(&request.op, &slots);
+  TakeTexts(&request.op, options.tenants, &slots);
   if (!slots.empty()) {
     // The slots point into the request's points, which stay in place when the request is moved.
     auto write = [=, request = std::move(request),
@@ -137,7 +137,8 @@ void RunWrites(DataGateway* gateway, std::string collection, BatchRequest reques
       std::make_shared<Batch>(Batch{gateway, std::move(collection), std::move(request),
                                     std::move(options), std::move(done), std::move(wrap_callback)});
   std::vector<TextSlot> slots;
-  for (WriteRequest& write : batch->request.writes) TakeTexts(&write.op, &slots);
+  for (WriteRequest& write : batch->request.writes)
+    TakeTexts(&write.op, write.tenants.empty() ? batch->options.tenants : write.tenants, &slots);
   if (slots.empty()) return StartBatch(batch);
   // The writes must not use a snapshot that was taken before the wait for the provider.
   RequestOptions embed_options = batch->options;

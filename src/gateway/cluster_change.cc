@@ -114,9 +114,12 @@ Status Normalize(cluster::SetPayloadIndex* change) {
 Status Normalize(cluster::ChangeSettings* change) {
   // A field that is added later under the name of a removed one must not get its settings.
   auto& fields = *change->to.attributes.declared.mutable_fields();
+  model::Policies& policies = change->to.attributes.policies;
   for (const VectorConfig& vector : change->from.config.vectors) {
-    if (FindVectorField(change->to.config.vectors, vector.name) == nullptr)
-      fields.erase(vector.name);
+    if (FindVectorField(change->to.config.vectors, vector.name) != nullptr) continue;
+    fields.erase(vector.name);
+    policies.mutable_model_changes()->erase(vector.name);
+    if (policies.has_backfill()) policies.mutable_backfill()->mutable_fields()->erase(vector.name);
   }
   return ValidateCollectionConfig(change->to.config);
 }

@@ -72,8 +72,15 @@ struct RequestOptions {
   // Who issued the request: a client, or the server itself, either as part of a write by filter or
   // as another internal read, such as a stage of a query. kInternalRead requests are exempt from
   // strict mode (a collection's limits on requests). kKeyChange writes a key marker (KeyMarkerOf).
-  enum class Origin : uint8_t { kClient, kFilteredWrite, kInternalRead, kKeyChange };
+  // kFill finds or stores missing derived vectors. It is exempt from strict mode and from quotas,
+  // and skips points that no longer exist.
+  enum class Origin : uint8_t { kClient, kFilteredWrite, kInternalRead, kKeyChange, kFill };
   Origin origin = Origin::kClient;
+  // Writes only. Leaves the texts that the write changes to the backfill, with a warning.
+  bool defers_embedding = false;
+  // Set by the gateway if its cached map shows none. Otherwise it would embed the texts first.
+  bool expects_no_derived_fields = false;
+  bool is_background = false;  // See EmbeddingRequest.
   // The request's work and memory limits. Set by the gateway and shared by all reads that make up a
   // query.
   std::shared_ptr<Budget> budget = nullptr;
@@ -124,17 +131,53 @@ struct MergedWriteResult {
 // the result. May be null.
 using ResultMemory = std::shared_ptr<MemoryCharge>;
 
-// A text in a request, and the place for its embedding. `field` and `vector` point into the
+// A text in a request, and the place for its embedding. The pointers and `field` point into the
 // request.
 struct TextSlot {
+  // How much the request depends on the vector, from most to least. Without it, the place stays
+  // empty.
+  enum class Need : uint8_t {
+    kRequired,
+    kUnlessRejected,  // The model may reject the text.
+    kIfAvailable,     // The provider may also fail, and has only a few seconds.
+    kIfStored,        // The provider is not asked.
+  };
+
   std::string_view field;  // The name of the vector field.
   TextInputPtr input;
   std::vector<float>* vector = nullptr;
+  // The other members are only for documents.
+  uint64_t* text_hash = nullptr;
+  // A point that may have this text's vector already. Usually the one that is being written.
+  std::optional<PointId> stored_in = {};
+  Need need = Need::kRequired;
 };
 
 struct EmbedResult {
   std::vector<FieldModel> models;
-  ResultMemory memory = nullptr;  // Covers the vectors.
+  ResultMemory memory = nullptr;                  // Covers the vectors.
+  std::map<size_t, std::string> rejections = {};  // The model's reasons, by index of the slot.
+  std::vector<std::string> failed_fields = {};    // See TextSlot::Need::kIfAvailable.
+};
+
+// Selects points that lack the vector of a derived field.
+struct FillRequest {
+  std::string field;
+  std::optional<PointId> from = {};  // Inclusive.
+  uint32_t limit = 100;
+  FilterRef filter = {};
+};
+
+struct FillResult {
+  struct Rejection {
+    PointId id;
+    std::string reason;
+  };
+  uint64_t embedded_count = 0;
+  std::vector<PointId> textless;
+  std::vector<Rejection> rejections;
+  std::optional<PointId> next;  // The start of the next page, if there is one.
+  SessionToken token;
 };
 
 // How a hit fared in one node of a query tree.
@@ -235,6 +278,12 @@ class DataGateway {
   // field, LIMIT_EXCEEDED, COLLECTION_NOT_FOUND, and those of Embedder::Embed.
   virtual void Embed(std::string collection, std::vector<TextSlot> slots, TextRole role,
                      RequestOptions options, Callback<EmbedResult> done) = 0;
+  // Embeds the texts of one page of points that lack a derived vector, and stores the vectors. It
+  // needs write access. Errors: those of Scroll, Embed and Write.
+  virtual void Fill(std::string /*collection*/, FillRequest /*request*/, RequestOptions /*options*/,
+                    Callback<FillResult> done) {
+    done(MakeError(Reason::kUnsupported, "this gateway has no derived vectors"));
+  }
   // Returns the score of each of `texts`, with the errors of Embedder::Embed. Only the stages of a
   // query call this, after the query was authorized, so wrappers of the gateway do not forward it.
   virtual void Rerank(const std::string& /*collection*/, const RerankQuery& /*query*/,

@@ -26,6 +26,11 @@ struct EmbeddingRequest {
   // May be null. Called before the result is delivered, if the reranking model has scored only the
   // beginning of a text.
   std::function<void()> on_shortened = nullptr;
+  // May be null. If set, a text that the model rejects does not fail the request. Its vector stays
+  // empty, and this is called with its index and the reason before the result is delivered.
+  std::function<void(size_t, std::string)> on_rejected = nullptr;
+  // Nobody waits for the result. The request then yields to all others, and leaves them one call.
+  bool is_background = false;
 };
 
 // One vector per text, in the same order. All components are finite.

@@ -168,6 +168,7 @@ class FilteredWrite {
       for (const Record& record : records) versions->emplace(record.id, record.version);
       RequestOptions options = options_;
       options.expected_versions = std::move(versions);
+      options.defers_embedding = result_.changed_count >= kPagePoints;
       WriteOp op = op_;
       if (std::vector<PointId>* const ids = MutableIdsOf(&op)) *ids = IdsOfRecords(records);
       gateway_.Write(collection_, std::move(op), std::move(options), std::move(done));

@@ -4,12 +4,17 @@
 
 #include <algorithm>
 #include <atomic>
+#include <optional>
 #include <utility>
 
 #include "gateway/aggregation_request.h"
 #include "gateway/catalog_check.h"
 #include "gateway/cluster_change.h"
 #include "gateway/core.h"
+#include "gateway/embedding/backfiller.h"
+#include "gateway/embedding/derived_write.h"
+#include "gateway/embedding/fill.h"
+#include "gateway/embedding/text_embedding.h"
 #include "gateway/expiry_check.h"
 #include "gateway/fan_out.h"
 #include "gateway/locate_points.h"
@@ -22,10 +27,10 @@
 #include "gateway/read_requests.h"
 #include "gateway/strict_mode.h"
 #include "gateway/tenancy.h"
-#include "gateway/text_embedding.h"
 #include "gateway/verify_or_compact_request.h"
 #include "gateway/write_request.h"
 #include "model/cluster_version.h"
+#include "model/derived_vectors.h"
 #include "model/write_op.h"
 
 namespace vectron::gateway {
@@ -43,6 +48,11 @@ void QualifyCursor(const RequestOptions& options, PointId* id) {
   if (options.tenants.size() == 1) *id = id->WithTenant(options.tenants.front());
 }
 
+bool HasSizeLimit(const model::StrictMode& mode) {
+  return mode.enabled() &&
+         (mode.has_max_points_count() || mode.has_max_collection_vector_size_bytes());
+}
+
 // A new index gets the latest default analyzer. An existing one keeps its own, because applications
 // create their indexes again at each start, which must not rebuild them.
 void ChooseAnalyzer(const PayloadSchema& schema, const std::string& field, ClusterVersion version,
@@ -54,7 +64,9 @@ void ChooseAnalyzer(const PayloadSchema& schema, const std::string& field, Clust
 
 class GatewayImpl final : public Gateway {
  public:
-  explicit GatewayImpl(GatewayOptions options) : core_(std::move(options)) {}
+  explicit GatewayImpl(GatewayOptions options) : core_(std::move(options)) {
+    if (core_.options().embedder != nullptr) backfiller_.emplace(&core_, this);
+  }
 
   // Data calls ---------------------------------------------------------------
 
@@ -85,23 +97,30 @@ class GatewayImpl final : public Gateway {
     }
     // The guard must see every tenant that the write names, wherever it does so.
     if (Tenants tenants = TenantsOf(op); !tenants.empty()) options.tenants = std::move(tenants);
-    const bool needs_count = CountPointsWithVectors(op) > 0 && HasSizeLimit(collection);
-    RequestOptions count_options{.deadline = options.deadline,
-                                 .origin = RequestOptions::Origin::kInternalRead,
-                                 .trace = options.trace};
-    WriteOperation write(std::move(collection), std::move(op), std::move(options), std::move(done));
-    if (!needs_count) return RunOperation(&core_, std::move(write));
-    // Measure the collection first. WriteOperation compares its size with the size limit after it
-    // has authorized the request. An error from counting is ignored, because its cause, such as a
-    // missing collection, normally makes the write fail too.
-    std::string name = write.collection;
-    auto run = [this,
-                write = std::move(write)](const StatusOr<CollectionInfoWithStats>& report) mutable {
-      if (report.ok()) write.set_stored(report->stats);
-      RunOperation(&core_, std::move(write));
+    CollectionView view = FindCollectionInMap(core_.routing().Map(), collection);
+    const bool has_size_limit = view && HasSizeLimit(view->attributes.strict_mode);
+    // A collection that is not in the cached map may have just been created with derived fields.
+    const bool may_derive = !view || HasDerivedFields(view->config.vectors);
+    if (!may_derive || options.origin == RequestOptions::Origin::kFill) {
+      options.expects_no_derived_fields = !may_derive;
+      return SendWrite(std::move(collection), std::move(op), has_size_limit, std::move(options),
+                       std::move(done));
+    }
+    auto send = [this, collection, has_size_limit](WriteOp embedded, RequestOptions sent,
+                                                   auto finish) {
+      SendWrite(collection, std::move(embedded), has_size_limit, std::move(sent),
+                std::move(finish));
     };
-    RunOperation(&core_, StatsOperation(std::move(name), FilterRef(), std::move(count_options),
-                                        std::move(run)));
+    WriteWithDerivedVectors(&core_, this, std::move(collection), std::move(view), std::move(op),
+                            std::move(options), std::move(send))
+        .Start(std::move(done));
+  }
+
+  void Fill(std::string collection, FillRequest request, RequestOptions options,
+            Callback<FillResult> done) override {
+    options.deadline = WriteDeadline(options.deadline);
+    FillPage(&core_, this, std::move(collection), std::move(request), std::move(options), nullptr)
+        .Start(std::move(done));
   }
 
   void Embed(std::string collection, std::vector<TextSlot> slots, TextRole role,
@@ -111,8 +130,8 @@ class GatewayImpl final : public Gateway {
       if (trace != nullptr) trace->EndStage("embed");
       done(std::move(result));
     };
-    EmbedTexts(&core_, std::move(collection), std::move(slots), role, std::move(options),
-               std::move(done));
+    EmbedTexts(&core_, std::move(collection), std::move(slots), role, std::move(options))
+        .Start(std::move(done));
   }
 
   void Rerank(const std::string& collection, const RerankQuery& query,
@@ -394,6 +413,7 @@ class GatewayImpl final : public Gateway {
     } else {
       is_stopping_ = true;
     }
+    if (backfiller_.has_value()) backfiller_->Stop();
   }
 
   NodeId node() const override { return core_.options().node; }
@@ -551,16 +571,25 @@ class GatewayImpl final : public Gateway {
     return view;
   }
 
-  // Whether the collection's strict mode (its configured limits) restricts the collection's size,
-  // according to the cached cluster map.
-  bool HasSizeLimit(std::string_view collection) {
-    cluster::ClusterMapPtr map = core_.routing().Map();
-    if (map == nullptr) return false;
-    const CollectionView view = FindCollectionInMap(std::move(map), collection);
-    if (!view) return false;
-    const model::StrictMode& mode = view->attributes.strict_mode;
-    return mode.enabled() &&
-           (mode.has_max_points_count() || mode.has_max_collection_vector_size_bytes());
+  void SendWrite(std::string collection, WriteOp op, bool has_size_limit, RequestOptions options,
+                 Callback<MergedWriteResult> done) {
+    const bool needs_count = has_size_limit && CountPointsWithVectors(op) > 0;
+    RequestOptions count_options{.deadline = options.deadline,
+                                 .origin = RequestOptions::Origin::kInternalRead,
+                                 .trace = options.trace};
+    WriteOperation write(std::move(collection), std::move(op), std::move(options), std::move(done));
+    if (!needs_count) return RunOperation(&core_, std::move(write));
+    // Measure the collection first. WriteOperation compares its size with the size limit after it
+    // has authorized the request. An error from counting is ignored, because its cause, such as a
+    // missing collection, normally makes the write fail too.
+    std::string name = write.collection;
+    auto run = [this,
+                write = std::move(write)](const StatusOr<CollectionInfoWithStats>& report) mutable {
+      if (report.ok()) write.set_stored(report->stats);
+      RunOperation(&core_, std::move(write));
+    };
+    RunOperation(&core_, StatsOperation(std::move(name), FilterRef(), std::move(count_options),
+                                        std::move(run)));
   }
 
   // Replaces the texts in `request` with vectors, and then calls run(request, options, done).
@@ -609,6 +638,7 @@ class GatewayImpl final : public Gateway {
 
   std::atomic<bool> is_stopping_{false};
   Core core_;
+  std::optional<Backfiller> backfiller_;  // Last, because it uses the rest.
 };
 
 }  // namespace

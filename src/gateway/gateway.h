@@ -101,8 +101,9 @@ class Gateway : public DataGateway {
   virtual void CompactShard(std::string collection, ShardId shard, RequestOptions options,
                             Callback<CompactReport> done) = 0;
 
-  // Makes the writes that no client can cancel (see DetachFromClient) fail from `deadline` on. A
-  // node calls this when it shuts down, so wrappers of the gateway do not forward it.
+  // Makes the writes that no client can cancel (see DetachFromClient) fail from `deadline` on, and
+  // stops the backfill. A node calls this when it shuts down, so wrappers of the gateway do not
+  // forward it.
   virtual void CancelWritesAt(Deadline /*deadline*/) {}
 
   // Returns this node's id.

@@ -286,8 +286,8 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
 
 void SearchOperation::Send(cluster::WorkerApi& worker, const Part<SearchOperation>& part,
                            Deadline deadline, Callback<cluster::SearchResponse> done) const {
-  worker.Search({part.Route(), ShardReadOptions(part, options, deadline, part.input), sent_queries_,
-                 has_fetch_phase ? Select{} : select_, ef_search_, options.client},
+  worker.Search({part.RouteForVectors(), ShardReadOptions(part, options, deadline, part.input),
+                 sent_queries_, has_fetch_phase ? Select{} : select_, ef_search_, options.client},
                 std::move(done));
 }
 
@@ -463,9 +463,10 @@ std::vector<std::pair<const cluster::ShardInfo*, std::vector<PointId>>> GetOpera
 
 void GetOperation::Send(cluster::WorkerApi& worker, const Part<GetOperation>& part,
                         Deadline deadline, Callback<cluster::GetResponse> done) const {
-  worker.Get({part.Route(), ShardReadOptions(part, options, deadline, SoleTenantOf(options)),
-              part.input, select_},
-             std::move(done));
+  worker.Get(
+      {select_.vectors ? part.RouteForVectors() : part.Route(),
+       ShardReadOptions(part, options, deadline, SoleTenantOf(options)), part.input, select_},
+      std::move(done));
 }
 
 void GetOperation::Finish(Core& core, const std::vector<Part<GetOperation>*>& parts) {
@@ -525,7 +526,9 @@ void ScrollOperation::Begin(Core&, const CollectionView& collection) {
 
 void ScrollOperation::Send(cluster::WorkerApi& worker, const Part<ScrollOperation>& part,
                            Deadline deadline, Callback<cluster::ScrollResponse> done) const {
-  worker.Scroll({part.Route(), ShardReadOptions(part, options, deadline, part.input), sent_query_,
+  const bool uses_vectors = select_.vectors || options.origin == RequestOptions::Origin::kFill;
+  worker.Scroll({uses_vectors ? part.RouteForVectors() : part.Route(),
+                 ShardReadOptions(part, options, deadline, part.input), sent_query_,
                  has_fetch_phase ? Select{} : select_, page_memory_bytes_max_},
                 std::move(done));
 }
@@ -622,6 +625,9 @@ void StatsOperation::Finish(Core&, const std::vector<Part<StatsOperation>*>& par
     report.stats.index_bytes += stats.index_bytes;
     report.stats.store_bytes += stats.store_bytes;
     for (const std::string& name : stats.ivf_fields) report.stats.ivf_fields.push_back(name);
+    for (const DerivedCount& count : stats.derived_counts)
+      report.stats.derived_counts.push_back(count);
+    report.stats.points_hash += stats.points_hash;
   }
   done_(std::move(report));
 }

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "gateway/retry.h"
+#include "model/derived_vectors.h"
 #include "model/resharding.h"
 
 namespace vectron::gateway {
@@ -24,7 +25,8 @@ ShardCall::ShardCall(const Context* context, CollectionView collection,
       collection_(std::move(collection)),
       shard_(shard),
       lookup_(lookup),
-      range_(shard->range) {}
+      range_(shard->range),
+      derived_fields_hash_(HashDerivedFields(collection_->config.vectors)) {}
 
 void ShardCall::ChooseReadReplica(uint64_t ranking_seed) {
   if (AdoptView()) return;

@@ -100,6 +100,11 @@ class ShardCall {
   // The hashes that the call is for. After a merge, the shard has others too.
   const HashRange& range() const { return range_; }
   cluster::ShardRoute Route() const { return {shard_->id, shard_->epoch.version, lookup_}; }
+  // For a read that involves vectors. See ShardRoute::derived_fields_hash.
+  cluster::ShardRoute RouteForVectors() const {
+    return {shard_->id, shard_->epoch.version, lookup_, derived_fields_hash_,
+            shard_->fence.version()};
+  }
   // These are for cluster::ReadOptions.
   std::optional<LogIndex> view_index() const { return view_index_; }
   ViewLease view_lease() const {
@@ -143,6 +148,7 @@ class ShardCall {
   const cluster::ShardInfo* shard_;
   CatalogLookup lookup_;
   HashRange range_;
+  uint64_t derived_fields_hash_;  // As the request began with. `collection_` may become newer.
 
   std::optional<LogIndex> view_index_;
   size_t first_replica_ = 0;  // An index for ShardInfo::copy.

@@ -65,7 +65,8 @@ template <typename Check>
 Status EnforceStrictMode(const cluster::CollectionInfo& info, const RequestOptions& options,
                          const Check& check) {
   if (!info.attributes.strict_mode.enabled() ||
-      options.origin == RequestOptions::Origin::kInternalRead) {
+      options.origin == RequestOptions::Origin::kInternalRead ||
+      options.origin == RequestOptions::Origin::kFill) {
     return OkStatus();
   }
   const StrictModeChecker strict(info, options);

@@ -24,6 +24,15 @@ inline constexpr Warning kRerankTextsShortened{
     "some texts are too long for the reranking model, which has scored only their beginnings"};
 inline constexpr Warning kRerankHitsWithoutText{
     "RERANK_HITS_WITHOUT_TEXT", "candidates without text in the given 'fields' were left out"};
+inline constexpr Warning kEmbeddingPending{
+    "EMBEDDING_PENDING",
+    "the write is stored, but some of its texts are still to be embedded, and a vector search "
+    "finds "
+    "those points only then; the collection's 'derived_vectors' show the backlog"};
+inline constexpr Warning kTextsRejected{
+    "TEXTS_REJECTED",
+    "the write is stored, but the model has rejected some of its texts, so those points have no "
+    "vector; POST /collections/NAME/points/embed lists them"};
 inline constexpr Warning kUngroupedValues{
     "UNGROUPED_VALUES", "values of 'group_by' that are neither strings nor integers were left out"};
 inline constexpr Warning kGroupsIncomplete{

@@ -5,9 +5,11 @@
 #include <algorithm>
 #include <iterator>
 
+#include "gateway/embedding/derived_write.h"
+#include "gateway/embedding/text_embedding.h"
 #include "gateway/merge.h"
 #include "gateway/partial_write.h"
-#include "gateway/text_embedding.h"
+#include "model/derived_vectors.h"
 #include "model/payload/filter_index_options.h"
 #include "model/validation.h"
 #include "model/vector_values.h"
@@ -82,10 +84,13 @@ Status WriteOperation::CheckStrictMode(const StrictModeChecker& strict) const {
 Status WriteOperation::Validate(const cluster::CollectionInfo& info, const Limits& limits) const {
   VECTRON_RETURN_IF_ERROR(ValidateSession(options.write_session));
   VECTRON_RETURN_IF_ERROR(CheckEmbeddingModels(info.config, options.embedding_models));
-  return ValidateWrite(info.config, op_, limits);
+  VECTRON_RETURN_IF_ERROR(ValidateWrite(info.config, op_, limits));
+  return CheckClientVectors(info.config, op_);
 }
 
 void WriteOperation::Begin(Core& core, const CollectionView& collection) {
+  if (options.expects_no_derived_fields && HasDerivedFields(collection->config.vectors))
+    AddWarning(options, kEmbeddingPending);
   original_filters_.clear();
   for (FilterRef* filter : FiltersOf(&op_)) {
     original_filters_.push_back(*filter);
@@ -122,7 +127,9 @@ void WriteOperation::Send(cluster::WorkerApi& worker, const Part<WriteOperation>
   // the shard must skip points that have changed since. A version is the log index of the point's
   // last change. Sending only the highest version is enough: all of a shard's versions were read
   // from the same state, so any later change has a higher version.
-  uint64_t max_mod_index = 0;
+  // The highest possible version skips only the points that do not exist.
+  const bool is_fill = options.origin == RequestOptions::Origin::kFill;
+  uint64_t max_mod_index = is_fill ? UINT64_MAX : 0;
   if (options.expected_versions != nullptr) {
     for (const PointId& id : IdsOf(part.input)) {
       max_mod_index = std::max(max_mod_index, options.expected_versions->at(id));
@@ -131,8 +138,10 @@ void WriteOperation::Send(cluster::WorkerApi& worker, const Part<WriteOperation>
   // Send a copy, because the part may be retried.
   WriteOp op = part.input;
   RoundVectorsToDatatype(part.collection()->config, &op);
+  std::vector<TenantUsage> quotas;
+  if (!is_fill) quotas = QuotasOfShard(*part.collection().info, part.shard().range, options);
   worker.Write({part.Route(), session_, std::move(op), deadline, max_mod_index, part.range(),
-                QuotasOfShard(*part.collection().info, part.shard().range, options)},
+                std::move(quotas)},
                std::move(done));
 }
 

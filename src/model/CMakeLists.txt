@@ -3,6 +3,7 @@ vectron_library(vectron_model
     api_key.cc
     cluster_version.cc
     collection.cc
+    derived_vectors.cc
     payload/datetime.cc
     payload/edit.cc
     payload/filter.cc
@@ -30,6 +31,7 @@ vectron_library(vectron_model
     text/term_pattern.cc
     text/text_analyzer.cc
     text/unicode.cc
+    text_source.cc
     validation.cc
     vector_config_codec.cc
     vector_values.cc
@@ -42,6 +44,7 @@ vectron_test(model_test
   SOURCES
     cluster_version_test.cc
     collection_test.cc
+    derived_vectors_test.cc
     payload/datetime_test.cc
     payload/edit_test.cc
     payload/filter_index_options_test.cc
@@ -58,6 +61,7 @@ vectron_test(model_test
     text/segmenter_test.cc
     text/term_pattern_test.cc
     text/text_analyzer_test.cc
+    text_source_test.cc
     validation_test.cc
     vector_config_codec_test.cc
   DEPS vectron_model)

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/string_map.h"
+#include "model/derived_vectors.h"
 #include "model/settings_reflection.h"
 #include "model/text/bm25.h"
 
@@ -82,8 +83,11 @@ Status ValidateSparseConfig(const VectorConfig& config) {
 }
 
 Status ValidateVectorConfig(const VectorConfig& config) {
-  if (!config.name.empty()) {
-    VECTRON_RETURN_IF_ERROR(ValidateName("vector name", config.name));
+  const std::string_view name = config.is_derived() ? MainNameOf(config.name) : config.name;
+  if (!name.empty()) VECTRON_RETURN_IF_ERROR(ValidateName("vector name", name));
+  if (config.is_derived() && config.model.empty()) {
+    return InvalidArgument(
+        fmt::format("vector field '{}' has a 'source', so it needs a 'model'", config.name));
   }
   if (config.datatype > (config.is_sparse() ? Datatype::kFloat32 : Datatype::kUint8)) {
     return InvalidArgument(fmt::format("vector field '{}' has an invalid datatype", config.name));
@@ -243,6 +247,10 @@ bool IsSameModel(std::string_view a, std::string_view b) {
 Status ValidateCollectionConfig(const CollectionConfig& config) {
   VECTRON_RETURN_IF_ERROR(ValidateCollectionName(config.name));
   VECTRON_RETURN_IF_ERROR(ValidateVectorConfigs(config.vectors));
+  for (const VectorConfig& vector : config.vectors) {
+    if (FindVectorField(config.vectors, MainNameOf(vector.name)) == nullptr)
+      return ValidateName("vector name", vector.name);
+  }
   VECTRON_RETURN_IF_ERROR(CheckRange("shard_count", config.shard_count, 0, kShardCountMax));
   const ReadReplicaConfig& read_replicas = config.read_replicas;
   if (read_replicas.count != ReadReplicaConfig::kAll) {
@@ -271,7 +279,7 @@ bool IsSameVectorSpace(const VectorConfig& a, const VectorConfig& b) {
   changed.idf_weighting = b.idf_weighting;
   changed.on_disk = b.on_disk;
   changed.added_version = b.added_version;
-  changed.model = b.model;
+  if (!a.is_derived()) changed.model = b.model;
   return changed == b;
 }
 
@@ -316,7 +324,9 @@ Status AddVectorField(VectorConfig vector, CollectionConfig* config) {
 }
 
 void RemoveVectorField(std::string_view name, CollectionConfig* config) {
-  std::erase_if(config->vectors, [&](const VectorConfig& vector) { return vector.name == name; });
+  std::erase_if(config->vectors, [&](const VectorConfig& vector) {
+    return vector.name == name || MainNameOf(vector.name) == name;
+  });
 }
 
 std::vector<HashRange> SplitHashSpace(uint32_t count) { return SplitHashRange({}, count); }

@@ -8,6 +8,7 @@
 
 #include "base/error.h"
 #include "base/ids.h"
+#include "model/text_source.h"
 #include "vectron/model/index.pb.h"
 
 namespace vectron {
@@ -90,9 +91,12 @@ struct VectorConfig {
   // placement driver.
   uint64_t added_version = 0;
   // Only for kDense. The only embedding model whose texts the field accepts, or empty for any.
-  // Shards ignore it.
+  // Shards know it only if the field is derived.
   std::string model = {};
+  // If not empty, the field is derived (model/derived_vectors.h), and has a model.
+  TextSource source = {};
 
+  bool is_derived() const { return !source.empty(); }
   bool is_sparse() const { return kind == VectorKind::kSparse; }
   bool is_multi() const { return kind == VectorKind::kMulti; }
   bool operator==(const VectorConfig&) const = default;
@@ -187,7 +191,7 @@ Status ValidateCollectionConfig(const CollectionConfig& config);
 // Adds a vector field. Has no effect if the same field exists, so that the request is idempotent.
 // Returns INVALID_ARGUMENT if the name is empty or belongs to a field with different settings.
 Status AddVectorField(VectorConfig vector, CollectionConfig* config);
-// Removes the vector field with this name, if there is one.
+// Removes the vector field with this name, if there is one, and its alternate.
 void RemoveVectorField(std::string_view name, CollectionConfig* config);
 
 // A contiguous range of the 64-bit hash space. Both ends are inclusive, so that the whole space is

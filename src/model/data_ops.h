@@ -34,6 +34,8 @@ struct UpsertPoints {
   UpdateMode mode = UpdateMode::kUpsert;
   // Existing points that do not match this filter are left unchanged.
   FilterRef condition = {};
+  // Only in a client's write: a point's JSON has no "vector", which needs a derived field.
+  bool omits_vectors = false;
 };
 // Deletes points. Ids that do not exist are ignored.
 struct DeletePoints {
@@ -411,6 +413,12 @@ struct SessionToken {
   std::vector<std::pair<ShardId, LogIndex>> seen;
 };
 
+// The number of points that have a vector in a derived field.
+struct DerivedCount {
+  std::string field;
+  uint64_t count = 0;
+};
+
 struct ShardStats {
   uint64_t point_count = 0;
   uint64_t indexed_vector_count = 0;    // Vectors in the graph, summed over all vector fields.
@@ -428,6 +436,10 @@ struct ShardStats {
   std::vector<std::string> ivf_fields = {};
   // The part of `index_bytes` that the replica would save with the smallest kinds of index.
   uint64_t shrinkable_index_bytes = 0;
+  // In a sum, a field appears once for each shard.
+  std::vector<DerivedCount> derived_counts = {};
+  // Changes with the points, and is equal on all replicas. 0 without derived fields.
+  uint64_t points_hash = 0;
 };
 
 }  // namespace vectron

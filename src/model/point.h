@@ -92,6 +92,8 @@ struct NamedVector {
   uint32_t vector_count = 0;
   // Only in a client's write, until the gateway has computed `values` from it. Usually null.
   TextInputPtr text = nullptr;
+  // The TextHash of the text and the model that the server has computed `values` from, or 0.
+  uint64_t text_hash = 0;
 
   bool operator==(const NamedVector&) const = default;
 };

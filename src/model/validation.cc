@@ -10,6 +10,7 @@
 
 #include "base/budget.h"
 #include "base/json_object.h"
+#include "model/derived_vectors.h"
 #include "model/payload/filter.h"
 #include "model/settings_reflection.h"
 #include "model/text/analysis_json.h"
@@ -129,6 +130,7 @@ std::string VectorLabel(std::string_view name) {
 std::string VectorFieldNames(const CollectionConfig& config) {
   std::string names;
   for (const VectorConfig& vector : config.vectors) {
+    if (IsAlternateName(vector.name)) continue;
     names += fmt::format("{}'{}'", names.empty() ? "" : ", ", vector.name);
   }
   return names.empty() ? "none" : names;
@@ -155,6 +157,7 @@ Status ValidateVectorCount(const VectorConfig& config, const NamedVector& vector
 // A point may omit vector fields. A search on a field that the point omits does not return it.
 Status ValidateVectors(const CollectionConfig& config, const Point& point) {
   for (const NamedVector& vector : point.vectors) {
+    if (IsDerivedVector(vector)) continue;  // The shard checks it once it knows its field.
     VECTRON_ASSIGN_OR_RETURN(const VectorConfig* expected, FindVectorConfig(config, vector.name));
     if (FindVector(point, vector.name) != &vector) {
       return InvalidArgument(fmt::format("{} is given twice", VectorLabel(vector.name)));

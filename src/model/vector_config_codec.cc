@@ -21,6 +21,8 @@ void EncodeVectorConfig(const VectorConfig& config, internal::VectorField* out) 
   out->set_idf_weighting(config.idf_weighting);
   out->set_on_disk(config.on_disk);
   out->set_model(config.model);
+  for (const PayloadPath& path : config.source.fields()) out->add_source(path.ToString());
+  out->set_source_template(config.source.text_template());
   out->set_datatype(static_cast<uint32_t>(config.datatype));
   out->set_added_version(config.added_version);
 
@@ -39,7 +41,9 @@ void EncodeVectorConfig(const VectorConfig& config, internal::VectorField* out) 
 }
 
 std::optional<VectorConfig> DecodeVectorConfig(const internal::VectorField& message) {
-  if (!IsFromOneTo(message.metric(), Metric::kManhattan) ||
+  StatusOr<TextSource> source = TextSource::Make({message.source().begin(), message.source().end()},
+                                                 message.source_template());
+  if (!source.ok() || !IsFromOneTo(message.metric(), Metric::kManhattan) ||
       !IsFromOneTo(message.quantization(), Quantization::kRabitq4) ||
       (message.kind() != 0 && !IsFromOneTo(message.kind(), VectorKind::kMulti))) {
     return std::nullopt;
@@ -55,7 +59,8 @@ std::optional<VectorConfig> DecodeVectorConfig(const internal::VectorField& mess
       .on_disk = message.on_disk(),
       .datatype = static_cast<Datatype>(message.datatype()),
       .added_version = message.added_version(),
-      .model = message.model()};
+      .model = message.model(),
+      .source = *std::move(source)};
   config.index.set_m(message.hnsw_m());
   config.index.set_ef_construct(message.hnsw_ef_construction());
   config.index.set_ef_search(message.hnsw_ef_search());

@@ -47,13 +47,7 @@ void RoundVectorsToDatatype(const CollectionConfig& config, WriteOp* op) {
     RoundToDatatype(vector.datatype, row);
   };
   ForEachOp(*op, [&](WriteOp& step) {
-    std::visit(
-        [&](auto& body) {
-          if constexpr (requires { body.points; }) {
-            for (Point& point : body.points) ForEachDenseRow(config, point.vectors, round);
-          }
-        },
-        step);
+    for (Point& point : MutableWrittenPoints(&step)) ForEachDenseRow(config, point.vectors, round);
   });
 }
 
@@ -70,6 +64,12 @@ void NormalizeCosineVectors(const CollectionConfig& config, std::vector<NamedVec
     for (float& value : row) value = static_cast<float>(value / length);
     RoundToDatatype(vector.datatype, row);
   });
+}
+
+std::span<Point> MutableWrittenPoints(WriteOp* op) {
+  if (auto* upsert = std::get_if<UpsertPoints>(op)) return upsert->points;
+  if (auto* update = std::get_if<UpdateVectors>(op)) return update->points;
+  return {};
 }
 
 std::span<const Point> WrittenPoints(const WriteOp& op) {

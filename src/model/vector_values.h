@@ -28,5 +28,6 @@ void NormalizeCosineVectors(const CollectionConfig& config, std::vector<NamedVec
 
 // Returns the points whose vectors `op` stores, if any.
 std::span<const Point> WrittenPoints(const WriteOp& op);
+std::span<Point> MutableWrittenPoints(WriteOp* op);
 
 }  // namespace vectron

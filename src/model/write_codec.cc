@@ -56,7 +56,7 @@ VECTRON_MAP_PROTO(TenantUsage, internal::TenantUsage) {
 }
 
 VECTRON_MAP_PROTO(NamedVector, internal::NamedVector) {
-  VECTRON_FIELDS(name, values, indices);
+  VECTRON_FIELDS(name, values, indices, text_hash);
   io.Require(!value.name.empty(), "name of a vector");
 }
 
@@ -65,6 +65,7 @@ void ToProto(const Point& point, internal::Point* out) {
   for (const NamedVector& vector : point.vectors) {
     vector.name.empty() ? ToProto(vector.values, out->mutable_vector())
                         : ToProto(vector, out->add_named_vectors());
+    if (vector.name.empty()) out->set_vector_text_hash(vector.text_hash);
   }
   if (!point.payload.empty()) out->set_payload(point.payload);
   out->set_written_at_s(point.written_at_s);
@@ -75,6 +76,7 @@ Status FromProto(const internal::Point& in, Point* out) {
   if (in.has_vector()) {
     const OutPointer<std::vector<float>> values{&out->vectors.emplace_back().values};
     VECTRON_RETURN_IF_ERROR(FromProto(in.vector(), values));
+    out->vectors.back().text_hash = in.vector_text_hash();
   }
   for (const internal::NamedVector& vector : in.named_vectors())
     VECTRON_RETURN_IF_ERROR(FromProto(vector, &out->vectors.emplace_back()));

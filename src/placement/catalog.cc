@@ -10,6 +10,7 @@
 
 #include "base/json_object.h"
 #include "cluster/catalog_proto.h"
+#include "model/derived_vectors.h"
 #include "model/map_version.h"
 #include "model/settings_reflection.h"
 #include "placement/catalog_codec.h"
@@ -487,8 +488,8 @@ Status CheckCanTakeName(const cluster::CollectionInfo& info, const std::string& 
     if (key.permissions.AccessTo(name) <= key.permissions.AccessTo(info.config.name)) continue;
     return InvalidArgument(fmt::format(
         "API key '{0}' has more access to the name '{1}' than to '{2}', so the new name would "
-        "expose "
-        "the collection to it: revoke the key, or replace it with one that has that access to both",
+        "expose the collection to it: revoke the key, or replace it with one that has that access "
+        "to both",
         key_name, name, info.config.name));
   }
   return OkStatus();
@@ -637,8 +638,8 @@ Status CheckOnlyMutableSettingsDiffer(const CollectionConfig& from, const Collec
   changed.vectors = to.vectors;
   bool is_changeable = changed == to;
   for (const VectorConfig& vector : to.vectors) {
-    const VectorConfig* const old = FindVectorField(from.vectors, vector.name);
-    is_changeable &= old == nullptr || IsSameVectorSpace(*old, vector);
+    is_changeable &= FindVectorField(from.vectors, vector.name) == nullptr ||
+                     FindPredecessor(from.vectors, vector) != nullptr;
   }
   if (is_changeable) return OkStatus();
   return InvalidArgument(
@@ -649,7 +650,7 @@ Status CheckOnlyMutableSettingsDiffer(const CollectionConfig& from, const Collec
 bool AffectsShards(const std::vector<VectorConfig>& from, std::vector<VectorConfig> to) {
   for (size_t i = 0; i < std::min(from.size(), to.size()); ++i) {
     to[i].idf_weighting = from[i].idf_weighting;
-    to[i].model = from[i].model;
+    if (!to[i].is_derived()) to[i].model = from[i].model;
     CopyIndexSettings(model::SettingOptions::SEARCH, from[i].index, &to[i].index);
   }
   return from != to;
@@ -692,7 +693,7 @@ StatusOr<CommandResult> Apply(const pb::ChangeSettings& message, Catalog* catalo
     info.config.is_replication_provisional &=
         info.config.replication_factor == current.config.replication_factor;
     for (VectorConfig& vector : info.config.vectors) {
-      const VectorConfig* const old = FindVectorField(current.config.vectors, vector.name);
+      const VectorConfig* const old = FindPredecessor(current.config.vectors, vector);
       vector.added_version = old != nullptr ? old->added_version : catalog->map_version + 1;
     }
     info.attributes = command.to.attributes;
@@ -1244,6 +1245,8 @@ Status CollectionExistsError(const CollectionConfig& config, const CollectionCon
 Status RequireIndexSettings(const cluster::CollectionSettings& settings, const Catalog& catalog) {
   for (const VectorConfig& vector : settings.config.vectors)
     VECTRON_RETURN_IF_ERROR(RequireSettings(vector.index, catalog.cluster_version));
+  if (HasDerivedFields(settings.config.vectors))
+    VECTRON_RETURN_IF_ERROR(RequireFeature(kDerivedVectors, catalog.cluster_version));
   return RequireSettings(settings.attributes.declared.hnsw_config(), catalog.cluster_version);
 }
 

@@ -8,12 +8,21 @@
 namespace vectron::placement {
 namespace {
 
+// No request depends on the state of a backfill, which changes every few seconds while one runs.
+bool AreEqualButForBackfill(const cluster::CollectionAttributes& a,
+                            const cluster::CollectionAttributes& b) {
+  if (!b.policies.has_backfill()) return a == b;
+  cluster::CollectionAttributes updated = a;
+  *updated.policies.mutable_backfill() = b.policies.backfill();
+  return updated == b;
+}
+
 FenceScope ScopeOfChange(const cluster::CollectionInfo& before,
                          const cluster::CollectionInfo& after) {
   // Changing the number of replicas needs no fence: it does not affect how requests are handled,
   // and it must be possible while shards are down.
   const bool keeps_settings = before.config.vectors == after.config.vectors &&
-                              before.attributes == after.attributes &&
+                              AreEqualButForBackfill(before.attributes, after.attributes) &&
                               before.payload_schema == after.payload_schema;
   const bool keeps_aliases = std::includes(after.aliases.begin(), after.aliases.end(),
                                            before.aliases.begin(), before.aliases.end());

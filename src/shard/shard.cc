@@ -528,6 +528,10 @@ ShardStats Shard::Stats() const {
       now.state != nullptr ? now.state->view()->store->descriptor() : now.summary->descriptor;
   for (size_t i = 0; descriptor != nullptr && i < descriptor->vectors.size(); ++i) {
     if (UsesIvf(descriptor->vectors[i])) stats.ivf_fields.push_back(descriptor->vectors[i].name);
+    if (!descriptor->vectors[i].is_derived()) continue;
+    stats.derived_counts.push_back(
+        {descriptor->vectors[i].name, StoredPart(*loader_, &StoreState::totals).vector_counts[i]});
+    stats.points_hash = StoredPart(*loader_, &StoreState::hash).low;
   }
   stats.searches_per_second = searches_.per_second();
   stats.writes_per_second = writes_.per_second();

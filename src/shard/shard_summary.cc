@@ -47,6 +47,9 @@ StatusOr<SavedSummary> DecodeSummary(std::string_view file, const std::string& p
   StoreState& state = summary.state;
   state.hash = {summary.durable, message.point_count(), message.hash_low(), message.hash_high()};
   state.totals = {message.next_number(), message.vector_bytes()};
+  std::copy_n(message.vector_counts().begin(),
+              std::min<size_t>(message.vector_counts().size(), kVectorFieldsMax),
+              state.totals.vector_counts.begin());
   state.garbage = {message.garbage_record_bytes(), message.garbage_vector_count()};
   state.fence = {message.fence().by_name(), message.fence().by_alias()};
   state.resharding = message.resharding();
@@ -82,6 +85,7 @@ Status SaveSummary(const ShardSummary& summary, const std::string& path) {
   message.set_hash_high(state.hash.high);
   message.set_next_number(state.totals.next_number);
   message.set_vector_bytes(state.totals.vector_bytes);
+  for (const uint64_t count : state.totals.vector_counts) message.add_vector_counts(count);
   message.set_garbage_record_bytes(state.garbage.record_bytes);
   message.set_garbage_vector_count(state.garbage.vector_count);
   message.set_vector_count(summary.stats.indexed_vector_count);

@@ -24,7 +24,7 @@ struct ShardSummary {
   }
 
   ShardDescriptorPtr descriptor;  // Not null.
-  StoreState state;               // Without `last_write` and the counts by vector field.
+  StoreState state;               // Without `last_write`.
   // The applied index of the store. Later entries, up to state.applied(), had no command.
   LogIndex durable;
   ShardStats stats;  // `index_bytes` is what loading the indexes will take.

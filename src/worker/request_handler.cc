@@ -15,6 +15,7 @@
 #include "base/coverage_mark.h"
 #include "base/responder.h"
 #include "base/retry_window.h"
+#include "model/derived_vectors.h"
 #include "model/payload/filter.h"
 #include "model/resharding.h"
 #include "model/validation.h"
@@ -83,6 +84,21 @@ Status CheckPendingFence(const CatalogLookup& catalog_lookup, const HostedShard&
 Status MakeRetryableIfVectorsChanging(Status status, const HostedShard& hosted) {
   if (ReasonOf(status) != Reason::kInvalidArgument || !hosted.IsChangingVectorFields())
     return status;
+  return MakeError(Reason::kUnavailable, "the shard is changing its vector fields");
+}
+
+// Checks that a shard with these vector fields and this fence has the models that the request was
+// made for. During a change of model, either side may be ahead of the other.
+Status CheckDerivedFields(const cluster::ShardRoute& route, const std::vector<VectorConfig>& fields,
+                          const Fence& fence) {
+  if (!route.derived_fields_hash.has_value()) return OkStatus();
+  if (HashDerivedFields(fields) == route.derived_fields_hash) return OkStatus();
+  // The gateway does not know the fields that the catalog lost in an unsafe recovery.
+  std::vector<VectorConfig> known = fields;
+  std::erase_if(known, shard::IsOrphaned);
+  if (HashDerivedFields(known) == route.derived_fields_hash) return OkStatus();
+  CoverageMark("read_met_other_model");
+  if (fence.version() >= route.fence_version) return FencedError();
   return MakeError(Reason::kUnavailable, "the shard is changing its vector fields");
 }
 
@@ -286,6 +302,10 @@ StatusOr<Response> ExecuteRead(const HostedShard& hosted, const Request& request
       shard::CheckRangeVersion(hosted.info.id, state.descriptor, request.route.version));
   VECTRON_RETURN_IF_ERROR(hosted.CheckOwnsRange(state));
   if (!state.fence.Admits(request.route.catalog)) return FencedError();
+  if (state.descriptor != nullptr) {
+    VECTRON_RETURN_IF_ERROR(
+        CheckDerivedFields(request.route, state.descriptor->vectors, state.fence));
+  }
   // Validation is deferred to here because it is too slow for a network thread.
   VECTRON_RETURN_IF_ERROR(MakeRetryableIfVectorsChanging(validate(hosted, request), hosted));
   if constexpr (std::is_same_v<Request, cluster::CountRequest>) {
@@ -293,8 +313,12 @@ StatusOr<Response> ExecuteRead(const HostedShard& hosted, const Request& request
   }
   Response response;
   const auto read = [&](shard::ShardReader& reader) -> Status {
+    // The view may be newer than `state`.
+    const shard::ReadView& view = reader.view();
+    VECTRON_RETURN_IF_ERROR(
+        CheckDerivedFields(request.route, view.schema().vectors(), view.state.fence));
     VECTRON_ASSIGN_OR_RETURN(response, execute(hosted, request, reader));
-    response.seen_index = reader.view().applied();
+    response.seen_index = view.applied();
     return hosted.collection->is_multitenant ? MarkStringKeys(reader, &response) : OkStatus();
   };
   VECTRON_RETURN_IF_ERROR(MakeRetryableIfVectorsChanging(

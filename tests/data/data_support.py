@@ -35,7 +35,9 @@ class Tool:
     def run(self, command, *args):
         out, err = io.StringIO(), io.StringIO()
         with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
-            code = cli.main([command, *self._flags, *map(str, args)])
+            code = cli.main(
+                [command, *self._flags[: 2 if command == "model" else 4], *map(str, args)]
+            )
         return Result(code, list(map(json.loads, out.getvalue().splitlines())), err.getvalue())
 
     def ok(self, *args):

@@ -557,3 +557,46 @@ def test_text_column_adds_an_index_but_never_replaces_one(tool, client, shared_s
     assert indexes()["body"]["params"]["tokenizer"] == "word"
     set_index("keyword")
     assert "Delete that index" in tool.fails(*arguments, "--append")
+
+
+def test_sync_writes_only_changed_rows_and_deletes_missing_ones(tool, client, provider, tmp_path):
+    rows = [{"id": n, "text": f"tides {n}", "price": n} for n in range(10)]
+
+    def command(*options):
+        write_jsonl(tmp_path / "rows.jsonl", rows)
+        return "import", "synced", "rows.jsonl", "--text", "text", "--sync", *options
+
+    assert tool.ok(*command("--model", "org/topics"))["written"] == 10
+    provider.inputs.clear()
+    rows[0]["text"], rows[1]["price"], rows[9] = "glaciers", 100, {"id": "new", "text": "volcanoes"}
+    summary = tool.ok(*command())
+    assert (summary["written"], summary["unchanged"], summary["deleted"]) == (3, 7, 1)
+    assert sorted(provider.inputs) == ["glaciers", "volcanoes"]
+    stored = [{"id": point.id} | point.payload for point in client.scroll("synced", limit=99)[0]]
+    assert stored == rows
+
+    del rows[4:]
+    assert "lacks 6 of the 10 points" in tool.fails(*command())
+    assert tool.ok(*command("--allow-mass-delete"))["deleted"] == 6
+
+
+def test_model_command_changes_a_folder_that_stays_in_step(tool, client, notes, provider):
+    index_folder(client, "changing", notes, model="org/topics", chunk_size=40)
+    assert tool.ok("model", "changing", "other", "--dry-run") == {"texts_count": 3}
+    assert tool.ok("model", "changing", "other")["model"] == "other"
+    provider.inputs.clear()
+    (notes / "land/fire.txt").rename(notes / "lava.txt")
+    assert index_folder(client, "changing", notes, chunk_size=40).unchanged == 2
+    assert provider.inputs == []
+    assert best(client, "changing", "dense", "volcanoes", "other")["path"] == "lava.txt"
+
+
+def test_an_export_keeps_derived_vectors_and_their_source(tool, client, notes, provider):
+    index_folder(client, "exported", notes, model="org/topics", chunk_size=40)
+    provider.inputs.clear()
+    tool.ok("export", "exported", "copy")
+    tool.ok("import", "imported", "copy")
+    tool.ok("import", "imported", "copy", "--sync")
+    assert provider.inputs == []
+    status = tool.ok("model", "imported")
+    assert (status["source"], status["embedded_count"]) == (["context", "text"], 3)

@@ -1,11 +1,13 @@
 """Sends every example in openapi.json to a server and validates the request and the response."""
 
+import contextlib
 import json
 
 import jsonschema
 import pytest
+from fake_provider import FakeProvider
 
-from vectron_tools import openapi
+from vectron_tools import openapi, vectron_process
 
 PATH_PARAMETERS = {
     "collection_name": "shoes",
@@ -35,6 +37,8 @@ TENANT_OPERATIONS = ("create_shard_key", "set_tenant_limits", "list_shard_keys",
 TENANT_OPERATIONS += ("list_tenant_limits",)
 TENANT_OPERATIONS += ("get_tenant", "export_tenant", "delete_tenant", "delete_shard_key")
 DROPPED_OPERATIONS = ("list_dropped_collections", "undelete_collection", "purge_collection")
+MODEL_OPERATIONS = ("embed_points", "change_model", "get_collection", "switch_model")
+MODEL_OPERATIONS += ("cancel_model_change",)
 KEY_OPERATIONS = ("create_api_key", "list_api_keys", "revoke_api_key")
 OPERATIONS = {
     operation["operationId"]: (method.upper(), path.format(**PATH_PARAMETERS), operation)
@@ -76,7 +80,8 @@ def shoes(shared_server):
     sorted(
         OPERATIONS.keys()
         - {"create_collection", *KEY_OPERATIONS, *CLUSTER_OPERATIONS, *TENANT_OPERATIONS}
-        - {*DROPPED_OPERATIONS}
+        - {*DROPPED_OPERATIONS, *MODEL_OPERATIONS}
+        | {"get_collection"}
     ),
 )
 def test_example(shoes, operation_id):
@@ -97,6 +102,18 @@ def test_tenant_examples(shared_server):
     assert shared_server.http("PUT", "/collections/shoes/points", points)[0] == 200
     for operation_id in (*TENANT_OPERATIONS, "get_collection"):
         send_example(shared_server, operation_id)
+
+
+def test_model_examples(binary, tmp_path):
+    with contextlib.closing(FakeProvider()) as provider:
+        flags = ["--embedding-model", f"*={provider.url}"]
+        with vectron_process.Server(binary, tmp_path / "data", tmp_path / "log", flags) as server:
+            server.start()
+            server.call("PUT", "/collections/shoes", {"vectors": {"model": "m", "source": "text"}})
+            points = [{"id": 1, "payload": {"text": "too long"}}]
+            server.call("PUT", "/collections/shoes/points", {"points": points})
+            for operation_id in MODEL_OPERATIONS:
+                send_example(server, operation_id)
 
 
 def test_api_key_examples(shared_server):

@@ -64,6 +64,10 @@ REST_RULES = {
     "POST ~/rename": MANAGE_CLUSTER,
     "POST ~/undelete": MANAGE_CLUSTER,
     "POST ~/purge": MANAGE,
+    "POST ~/model": MANAGE,
+    "POST ~/model/switch": MANAGE,
+    "POST ~/model/cancel": MANAGE,
+    "POST ~/points/embed": WRITE,
     "GET /dropped-collections": READ_CLUSTER,
     "GET /cluster/keys": MANAGE_CLUSTER,
     "PUT /cluster/keys/{key_name}": MANAGE_CLUSTER,
@@ -274,6 +278,7 @@ NOT_FOUND_WITHOUT_PERMISSIONS |= {"Collections/ListCollectionAliases", "Collecti
 NOT_FOUND_WITHOUT_PERMISSIONS |= {"Points/CreateVectorName", "Points/DeleteVectorName"}
 NOT_FOUND_WITHOUT_PERMISSIONS |= {"PUT ~/vectors/{vector_name}", "DELETE ~/vectors/{vector_name}"}
 NOT_FOUND_WITHOUT_PERMISSIONS |= {"PUT ~/tenants/{tenant}/limits"}
+NOT_FOUND_WITHOUT_PERMISSIONS |= {"POST ~/model/switch", "POST ~/model/cancel"}
 
 SPEC = json.loads((ROOT / "src/api/rest/openapi.json").read_text())
 OPERATIONS = {

@@ -203,15 +203,16 @@ BUGS = {
     "never_return_to_graph": [
         Edit("base/memory_governor.cc", ".spare_bytes = ", "OLD BUG ? 0 : "),
     ],
-    "trust_outdated_summary": [
-        Edit("shard/shard_loader.cc", "saved->is_current) {", "(BUG || saved->is_current)) {"),
-    ],
     "reload_without_skipped_entries": [
         unless_bug("shard/shard_loader.cc", "summary.state.applied() != summary.durable"),
     ],
     "fetch_hits_after_batch": [
         Edit("gateway/query/query_executor.h", "options_.views == nullptr", "!BUG && OLD"),
         Edit("gateway/gateway.cc", "!IsEnabled(kPinnedViews,", "BUG || OLD"),
+    ],
+    "keep_vector_of_old_text": [unless_bug("shard/apply/write_stage.cc", "text != old_text")],
+    "search_with_other_model": [
+        Edit("worker/request_handler.cc", "!route.derived_fields_hash.has_value()", "BUG || OLD"),
     ],
     "expire_rewritten_point": [
         Edit("worker/expirer.cc", "read_index.value()}", "BUG ? 0 : OLD"),

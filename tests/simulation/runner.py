@@ -15,7 +15,7 @@ import tempfile
 import time
 import traceback
 
-from simulation import clocks, copies, memory, recovery, scenario
+from simulation import clocks, copies, derived, memory, recovery, scenario
 from simulation.cluster import Cluster
 from simulation.world import SECOND, Failure, World
 
@@ -30,6 +30,7 @@ SCENARIOS = {
     "ivf": (2, None),
     "recovery": (4, recovery),
     "memory": (6, None),
+    "derived": (7, derived),
 }
 DIVERGENCE_LOG = "data differs from the majority's"
 STORE_DAMAGE_LOG = re.compile(r" fault .*shards/shard-(\d+)-r(\d+)/[^/]+/store/")

@@ -65,6 +65,17 @@ export interface VectorParams {
   multivector_config?: object;
 }
 
+/** The counts are missing for a credential that is bound to a tenant. */
+export interface DerivedVectors {
+  model?: string;
+  source?: string[];
+  embedded_count?: number;
+  pending_count?: number;
+  rejected_count?: number;
+  error?: string;
+  alternate?: DerivedVectors & { state: string };
+}
+
 export interface Collection {
   status: "green" | "yellow" | "red";
   optimizer_status: "ok" | { error: string };
@@ -73,6 +84,7 @@ export interface Collection {
   unindexed_payloads_count?: number;
   /** By dense vector field. */
   vector_indexes?: Record<string, { kind: string; reason: string }>;
+  derived_vectors?: Record<string, DerivedVectors>;
   config: {
     params: {
       vectors?: VectorParams | Record<string, VectorParams>;

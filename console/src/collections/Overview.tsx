@@ -19,6 +19,7 @@ import { openForm } from "../components/ActionForm";
 import { Panel, Stat } from "../components/Panel";
 import { formatCount, plural } from "../format";
 import { Aliases } from "./Aliases";
+import { DerivedVectors } from "./DerivedVectors";
 import { PayloadIndexes } from "./PayloadIndexes";
 
 function IndexingProgress({ collection }: { collection: Collection }) {
@@ -130,6 +131,7 @@ export function Overview({ name, collection }: CollectionProps) {
               data={{ head: ["Name", "Kind", "Dimension", "Distance", "Index"], body: vectors }}
             />
           </Panel>
+          <DerivedVectors collection={collection} />
           <PayloadIndexes name={name} collection={collection} />
           <Aliases name={name} />
         </Stack>

@@ -11,7 +11,7 @@ import json
 import uuid
 from typing import NamedTuple
 
-from vectron.data import text
+from vectron.data import derived, text
 from vectron.data.errors import INVALID_REQUEST, RequestFailed, TransferError, print_status
 from vectron.data.rest import EMBEDDING_TIMEOUT_S, allowed_page_size, collection_path
 
@@ -66,6 +66,7 @@ class ChunkStore:
         self._limits = {}  # the collection's strict mode, if that is enabled
         self._can_find_digests = True
         self._has_bm25 = False
+        self._source = text.CHUNK_SOURCE  # of the dense field, or None if it is not derived
         self._unindexed = []  # the payload fields that still need a text index
 
     def open(self, model):
@@ -75,6 +76,8 @@ class ChunkStore:
         if info:
             config = info["config"]
             self.model = text.model_for_collection(self.name, config, model)
+            self._source = derived.sources(info).get(text.DENSE)
+            self._check_other_fields(info)
             limits = config.get("strict_mode_config") or {}
             self._limits = limits if limits.get("enabled") else {}
             self._check_tenant(config["params"].get("sharding_method") == "custom")
@@ -84,7 +87,9 @@ class ChunkStore:
     def prepare(self):
         """Creates the collection and its text indexes, as far as they are missing."""
         if not self.exists:
-            dense = {text.DENSE: {"model": self.model, "distance": "Cosine"}} if self.model else {}
+            dense = (
+                {text.DENSE: {"model": self.model, "source": self._source}} if self.model else {}
+            )
             sharding = {"sharding_method": "custom"} if self._scope else {}
             self._rest.create_collection(self.name, {"vectors": dense} | sharding)
             self.open(self.model)
@@ -97,7 +102,9 @@ class ChunkStore:
             print_status(f"warning: the names of files cannot be searched: {error}")
 
     def digest(self, indexed_text):
-        return hashlib.sha256(json.dumps([self.model, indexed_text]).encode()).hexdigest()[:32]
+        # The ids of chunks in a derived field must survive a change of its model.
+        model = None if self._source else self.model
+        return hashlib.sha256(json.dumps([model, indexed_text]).encode()).hexdigest()[:32]
 
     def batch_size(self, requested):
         return min(requested, self._limits.get("upsert_max_batchsize") or requested)
@@ -116,15 +123,15 @@ class ChunkStore:
         return found
 
     def find_vectors(self, digests):
-        """Returns {digest: dense vector} for the texts that any folder has already had embedded."""
+        """Returns {digest: point with its vector} for the texts that any folder has had embedded."""
         vectors, offset, missing = {}, None, set(digests)
         try:
             while missing and self.exists and self.model and self._can_find_digests:
                 match = {"any": sorted(missing)}
                 points, offset = self._scroll("digest", match, offset, len(digests), [text.DENSE])
                 for point in points:
-                    if vector := (point.get("vector") or {}).get(text.DENSE):
-                        vectors[point["payload"]["digest"]] = vector
+                    if (point.get("vector") or {}).get(text.DENSE):
+                        vectors[point["payload"]["digest"]] = point
                 missing -= vectors.keys()
                 if offset is None:
                     break
@@ -186,6 +193,15 @@ class ChunkStore:
             )
         return [field for field in text.CHUNK_FIELDS if field not in indexes]
 
+    def _check_other_fields(self, info):
+        """Refuses to write chunks that a search by the collection's model would not find."""
+        models = info["config"].get("embedding_models", {})
+        if not self.model and (fields := sorted(models.keys() - derived.sources(info).keys())):
+            raise TransferError(
+                f"new chunks would have no vector in the field '{fields[0]}' of {self.name}. Give it "
+                f"the source {json.dumps(text.CHUNK_SOURCE)}, or use a new collection."
+            )
+
     def _check_tenant(self, is_multitenant):
         if self._scope and not is_multitenant:
             raise TransferError(
@@ -223,8 +239,15 @@ class ChunkStore:
             field: text.document(keywords if field == text.BM25 else chunk.indexed_text, model)
             for field, model in text.models(self.model, self._has_bm25).items()
         }
-        if stored := vectors.get(chunk.payload["digest"]):
-            vector[text.DENSE] = stored
+        stored = vectors.get(chunk.payload["digest"])
+        if self._source == text.CHUNK_SOURCE and self.model:
+            # With the text, a rejection fails the write, which keeps the file's old chunks.
+            options = stored and {"same_as": stored["id"]}
+            vector[text.DENSE] = {"text": chunk.indexed_text, "options": options}
+        elif self._source:
+            vector.pop(text.DENSE, None)
+        elif stored:
+            vector[text.DENSE] = stored["vector"][text.DENSE]
         payload = {key: value for key, value in chunk.payload.items() if value is not None}
         return {"id": chunk_id(payload), "vector": vector, "payload": payload}
 

@@ -1,4 +1,4 @@
-"""The command line of `vectron import`, `export`, `migrate`, `search`, `mcp` and `duplicates`.
+"""The command line of `vectron import`, `export`, `migrate`, `search`, `mcp`, `duplicates` and `model`.
 
 This module imports only the standard library, so that help and usage errors appear at once.
 """
@@ -224,7 +224,6 @@ def _add_document_options(group):
         help="index only the files that match, such as '*.md' or docs/; can be repeated",
     )
     add("--watch", action="store_true", help="keep running, and index files as they change")
-    add("--allow-mass-delete", action="store_true", help="allow removing most of a folder's chunks")
     add(
         "--chunk-size",
         metavar="N",
@@ -232,6 +231,46 @@ def _add_document_options(group):
         help="maximum number of characters in a chunk (default: 1000 bytes)",
     )
     add("--source", metavar="NAME", help="identifies the folder (default: its absolute path)")
+
+
+def _add_model_command(commands):
+    description = "Change the embedding model of a collection, or show its progress"
+    command, _ = _add_command(commands, "model", description, retry_s=300)
+    command.set_defaults(grpc=None)
+    add = command.add_argument
+    add("collection")
+    add("--using", metavar="NAME", help="vector field (default: the only dense one)")
+    action = command.add_mutually_exclusive_group().add_argument
+    action("model", nargs="?", help="the new model, as the server names it")
+    action("--switch", action="store_true", help="switch to a held model, or back to a kept one")
+    action(
+        "--cancel", action="store_true", help="remove the vectors of the model that is not in use"
+    )
+    action(
+        "--retry",
+        action="store_true",
+        help="embed the points that have no vector, and list those that the model rejects",
+    )
+    add(
+        "--accept-loss", action="store_true", help="with --switch: even if points lose their vector"
+    )
+    add("--no-wait", action="store_true", help="return at once; the server finishes the change")
+    add = command.add_argument_group("with a new model").add_argument
+    add("--dry-run", action="store_true", help="print how many texts would be embedded, and stop")
+    add("--hold", action="store_true", help="do not switch until --switch is passed")
+    add(
+        "--keep-days",
+        metavar="N",
+        type=_integer_in_range(1, 3650),
+        help="keep the old model's vectors up to date for this long, to be able to switch back",
+    )
+    add(
+        "--source",
+        metavar="FIELD",
+        action="append",
+        help="payload field with the text; can be repeated (default: the current source)",
+    )
+    add("--template", metavar="TEXT", help="arranges those fields, as in '{title}: {body}'")
 
 
 def _parser():
@@ -273,6 +312,17 @@ def _parser():
         action="append",
         help="column to leave out, or documents to leave out, as in .gitignore: '!PATTERN' brings "
         "back ignored files; can be repeated",
+    )
+    command.add_argument(
+        "--sync",
+        action="store_true",
+        help="make the collection equal to the rows: write those that differ, and delete the points "
+        "that have no row",
+    )
+    command.add_argument(
+        "--allow-mass-delete",
+        action="store_true",
+        help="allow removing most of a folder's chunks, or with --sync most of the points",
     )
     _add_load_options(command)
     _add_row_options(command.add_argument_group("rows"))
@@ -331,6 +381,8 @@ def _parser():
     add("--using", metavar="NAME", help="vector field (default: the only dense one)")
     add("--tenant", metavar="NAME", help="look in this tenant")
     add("--filter", metavar="JSON", type=_json_object, help="look only at the points that match")
+
+    _add_model_command(commands)
     return parser
 
 
@@ -346,7 +398,9 @@ def main(argv=None):
         hint = f" {_EXTRAS[package]}: pip install {package}" if package in _EXTRAS else ""
         message = f"the Python module {error.name} is not installed.{hint}"
     except KeyboardInterrupt:
-        if args.command not in ("search", "mcp", "duplicates"):
+        if args.command == "model":
+            print("vectron model: interrupted. The server continues its work.", file=sys.stderr)
+        elif args.command not in ("search", "mcp", "duplicates"):
             message = "interrupted. Repeat the command to resume."
             print(f"vectron {args.command}: {message}", file=sys.stderr)
         return 130

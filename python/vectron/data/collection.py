@@ -11,7 +11,7 @@ import urllib.parse
 import msgspec
 from google.protobuf import json_format
 
-from vectron.data import jsonl, text
+from vectron.data import derived, jsonl, text
 from vectron.data.errors import RequestFailed, TransferError, print_status
 from vectron.data.points import Document, MultiVector, Point, SparseVector, TenantId, split_id
 from vectron.data.rest import EMBEDDING_TIMEOUT_S, allowed_page_size, collection_path
@@ -129,6 +129,8 @@ class Collection:
     """A collection that may not exist yet. Thread-safe. Methods raise RequestFailed.
 
     If `grpc` is None, only `upsert` works, and sends JSON.
+
+    The vectors of `derived_fields` are the server's business: `get` leaves them out.
     """
 
     def __init__(self, rest, grpc, name):
@@ -136,6 +138,10 @@ class Collection:
         self._rest = rest
         self._grpc = grpc
         self._path = collection_path(name)
+        self.derived_fields = frozenset()
+
+    def read_derived_fields(self):
+        self.derived_fields = frozenset(derived.sources(self._rest.collection_info(self.name)))
 
     def unique_id(self):
         """Returns an id that changes when the collection is recreated.
@@ -229,6 +235,19 @@ class Collection:
         if settings.metadata:
             self._grpc.call("ChangeCollection", name=self.name, metadata=settings.metadata)
 
+    def set_sources(self, settings):
+        """Makes the fields derived that were so in `settings`. They keep the vectors that they have."""
+        sources = {
+            each.get("name", ""): {
+                "source": each["source"],
+                "template": each.get("source_template"),
+            }
+            for each in settings.vector_configs
+            if "source" in each
+        }
+        if sources:
+            self._rest.call("PATCH", self._path, {"vectors": sources})
+
     def set_strict_mode(self, limits):
         """Sets the limits one by one, and warns about those that the server does not support."""
         for key, value in limits.items():
@@ -287,17 +306,30 @@ class Collection:
         return found if type(found) is int else None
 
     def upsert(self, points):
+        """Returns, by id, why the model has rejected the text of a point's derived vector."""
         vectors = (each for point in points for each in point.vectors.values())
-        if self._grpc is None or any(type(each) is Document for each in vectors):
+        embeds = self.derived_fields or any(type(each) is Document for each in vectors)
+        if self._grpc is None or embeds:
             body = {"points": [msgspec.Raw(jsonl.encode_point(point)) for point in points]}
-            path = f"{self._path}/points?wait=true"
-            self._rest.call("PUT", path, body, timeout_s=EMBEDDING_TIMEOUT_S)
-            return
+            path, warnings = f"{self._path}/points?wait=true", []
+            self._rest.call("PUT", path, body, timeout_s=EMBEDDING_TIMEOUT_S, warn=warnings.append)
+            return self._finish_embedding({point.id for point in points}) if warnings else {}
         request = self._grpc.request("StoreVector", collection=self.name)
         add = request.points.add
         for point in points:
             _encode_point(point, add())
         self._grpc.write("StoreVector", request)
+        return {}
+
+    def delete(self, ids):
+        for start in range(0, len(ids), _ID_SET_PAGE_SIZE):
+            page = list(map(_encode_id, ids[start : start + _ID_SET_PAGE_SIZE]))
+            request = self._grpc.request("DeleteVectors", collection=self.name, ids=page)
+            self._grpc.write("DeleteVectors", request)
+
+    def without_derived(self, point):
+        vectors = {k: v for k, v in point.vectors.items() if k not in self.derived_fields}
+        return point._replace(vectors=vectors)
 
     def without_rejected_embedding(self, point):
         """Returns the point without its dense vector if the model rejects the text, or else None."""
@@ -312,6 +344,7 @@ class Collection:
         ids = list(map(_encode_id, ids))
         response = self._grpc.call("GetVectors", collection=self.name, ids=ids, select=_SELECT_ALL)
         found = self._decode(response.points)
+        found = map(self.without_derived, found) if self.derived_fields else found
         # A credential that is bound to a tenant asks for plain ids.
         return {key: point for point in found for key in (point.id, split_id(point.id)[1])}
 
@@ -323,6 +356,10 @@ class Collection:
         for page in self._pages("Scroll", first_id, page_size, select=_SELECT_ALL):
             next_id = _decode_id(page.next) if page.HasField("next") else None
             yield self._decode(page.points), next_id
+
+    def ids(self):
+        for page in self._pages("Scroll", None, _ID_SET_PAGE_SIZE):
+            yield from (_decode_id(record.id) for record in page.points)
 
     def id_set_names(self):
         """Lists the id sets. That of a tenant is called TENANT/NAME."""
@@ -355,6 +392,18 @@ class Collection:
             request = self._grpc.request("ChangeIdSet", collection=self.name, **fields)
             self._grpc.write("ChangeIdSet", request)
             change = "add"
+
+    def _finish_embedding(self, ids):
+        plain_ids = list({split_id(each)[1] for each in ids})
+        tenants = list({split_id(each)[0] for each in ids} - {""}) or None
+        reasons = {}
+        for field in self.derived_fields:
+            for each in derived.retry(
+                self._rest, self.name, field, points=plain_ids, shard_key=tenants
+            ):
+                key = TenantId(str(each["shard_key"]), each["id"]) if tenants else each["id"]
+                reasons[key] = each["reason"]
+        return reasons
 
     def _set_index_settings(self, vector_configs):
         """Applies the settings that a REST request cannot express or that a tuning hint hides."""

@@ -10,7 +10,7 @@ import sqlite3
 
 import msgspec
 
-from vectron.data import duplicates, export, files, folder, qdrant, search_output
+from vectron.data import derived, duplicates, export, files, folder, qdrant, search_output
 from vectron.data.client import GrpcClient
 from vectron.data.collection import METRICS, Collection, without_nulls
 from vectron.data.documents import Cause, listing
@@ -28,7 +28,8 @@ _ROW_OPTIONS = (
     *("no_flatten", "type", "null", "non_finite_as_null", "distance", "payloads"),
 )
 _LOAD_OPTIONS = ("restart", "state_dir", "parallel", "shards", "replication_factor", "no_verify")
-_DOCUMENT_OPTIONS = ("chunk_size", "source", "include", "watch", "allow_mass_delete")
+_NEW_MODEL_OPTIONS = ("dry_run", "hold", "keep_days", "source", "template")
+_DOCUMENT_OPTIONS = ("chunk_size", "source", "include", "watch")
 # These only tell documents from rows. A folder of documents is read whatever its suffixes are.
 _NOTE_SUFFIXES = (".md", ".markdown", ".mdx", ".txt", ".text", ".rst")
 _CODE_SUFFIXES = ".py .js .ts .go .rs .java .kt .c .cc .cpp .cs .rb .php .swift".split()
@@ -144,6 +145,8 @@ def _load(args, jobs, batch_size=_BATCH_SIZE):
     state_dir = args.state_dir or pathlib.Path()
     state_dir.mkdir(parents=True, exist_ok=True)
     overrides = {"shard_count": args.shards, "replication_factor": args.replication_factor}
+    if getattr(args, "allow_mass_delete", False) and not args.sync:
+        raise TransferError("--allow-mass-delete does not apply to rows without --sync")
     loaders = {}
     for source, collection in jobs:
         _require_settings(args, collection)
@@ -161,6 +164,8 @@ def _load(args, jobs, batch_size=_BATCH_SIZE):
             append=args.append,
             restart=args.restart,
             verify=not args.no_verify,
+            sync=getattr(args, "sync", False),
+            allow_mass_delete=getattr(args, "allow_mass_delete", False),
         )
         loaders[options.checkpoint_path] = Loader(source, collection, options)
     for loader in loaders.values():
@@ -213,13 +218,14 @@ def _import_rows(args, target):
         if info := target.rest.collection_info(args.collection):
             source.fit_text(args.collection, info)
     print_status(source.describe())
-    if collection and args.append and collection.unique_id():
+    if collection and (args.append or args.sync) and collection.unique_id():
         source.check_types(collection)
     source.check_ids(args.allow_duplicate_ids)
     if collection:
-        _load(
-            args, [(source, collection)], folder.BATCH_SIZE if source.mapping.model else _BATCH_SIZE
+        embeds = source.mapping.model or derived.sources(
+            target.rest.collection_info(args.collection)
         )
+        _load(args, [(source, collection)], folder.BATCH_SIZE if embeds else _BATCH_SIZE)
 
 
 def _first_paths(paths):
@@ -287,7 +293,11 @@ def _input_kind(args):
     named = [path for path in args.paths if not path.is_dir()]
     tables = [p for p in named if p.suffix.lower() not in {*_NOTE_SUFFIXES, *_DOCUMENT_SUFFIXES}]
     has_patterns = any(re.search(r"[/*!]", each) for each in args.exclude or ())
-    if not tables and (has_patterns or _given(args, _DOCUMENT_OPTIONS)):
+    if not tables and (
+        has_patterns
+        or _given(args, _DOCUMENT_OPTIONS)
+        or (args.allow_mass_delete and not args.sync)
+    ):
         return "documents"
     found = _files_below(args.paths)
     # A data set often comes with a README, a license, and a few scripts or papers.
@@ -383,6 +393,32 @@ def _duplicates(args, target):
     print_status(f"{len(groups)} groups with {sum(map(len, groups))} points")
 
 
+def _model(args, target):
+    if not args.model:
+        _reject_options(args, _NEW_MODEL_OPTIONS, "a command without a new model")
+    if not args.switch:
+        _reject_options(args, ["accept_loss"], "a command without --switch")
+    field = derived.FieldModels(target.rest, args.collection, args.using)
+    if args.retry:
+        for rejection in field.retry():
+            print(json.dumps(rejection), flush=True)
+        return
+    if args.model:
+        settings = {"model": args.model, "source": args.source, "template": args.template}
+        settings |= {"hold": args.hold, "keep_seconds": (args.keep_days or 0) * 86_400}
+        count = field.start(settings | {"dry_run": True})
+        print_status(f"{args.model} has up to {count} texts to embed")
+        if args.dry_run:
+            return print(json.dumps({"texts_count": count}))
+        field.start(settings)
+    elif args.switch:
+        field.switch(args.accept_loss)
+    elif args.cancel:
+        field.cancel()
+    waits = (args.model or args.switch) and not args.no_wait
+    print(json.dumps(field.wait() if waits else field.status()))
+
+
 _COMMANDS = {
     "import": _import,
     "export": _export,
@@ -390,6 +426,7 @@ _COMMANDS = {
     "search": _search,
     "mcp": _mcp,
     "duplicates": _duplicates,
+    "model": _model,
 }
 
 

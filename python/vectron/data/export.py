@@ -51,6 +51,14 @@ def _sha256(path):
         return hashlib.file_digest(file, "sha256").hexdigest()
 
 
+def _derived_fields(settings):
+    return [
+        [each.get(key) for key in ("name", "model", "source", "source_template")]
+        for each in settings.vector_configs
+        if "source" in each
+    ]
+
+
 class ExportSource(Source):
     """An export directory. The checksum of each file is verified before it is read."""
 
@@ -59,6 +67,7 @@ class ExportSource(Source):
         self._manifest = manifest
         self.row_count = sum(part.row_count for part in manifest.parts)
         self.fingerprint = manifest
+        self.has_derived_vectors = bool(_derived_fields(manifest.settings))
 
     @classmethod
     def open(cls, directory):
@@ -138,6 +147,11 @@ class Exporter:
         self._save()
         if not manifest.parts or manifest.next_id is not None:
             self._write_points(batch_size, resumed_at)
+        if _derived_fields(collection.settings()) != _derived_fields(manifest.settings):
+            raise TransferError(
+                f"{collection.name} has changed its model during the export, so the files may mix "
+                f"the vectors of two models. Delete {self._directory}, and repeat the command."
+            )
         self._write_id_sets()
         written = ExportSource(self._directory, manifest)
         if should_verify:

@@ -10,7 +10,7 @@ import re
 import sqlite3
 import urllib.parse
 
-from vectron.data import cells, points, text
+from vectron.data import cells, derived, points, text
 from vectron.data.collection import METRICS, Settings
 from vectron.data.delimited import CsvFile
 from vectron.data.errors import TransferError, print_status, progress
@@ -204,7 +204,14 @@ class FileSource(Source):
             )
         self.missing_indexes = {} if has_bm25 else text.missing_index(name, info, column)
         model = text.model_for_collection(name, info["config"], self.mapping.model)
-        self.mapping = dataclasses.replace(self.mapping, model=model, has_bm25=has_bm25)
+        source = derived.sources(info).get(text.DENSE)
+        if source is not None and path not in source:
+            raise TransferError(
+                f"the collection {name} embeds the fields {', '.join(source)}, not '{column}'"
+            )
+        self.mapping = dataclasses.replace(
+            self.mapping, model=model, has_bm25=has_bm25, is_derived=source is not None
+        )
 
     def describe(self):
         files = self._tables[0].path if len(self._tables) == 1 else f"{len(self._tables)} files"
@@ -262,6 +269,8 @@ class FileSource(Source):
         if self.mapping.model:
             # Without a dimension, the server asks the model for it.
             dense = {"name": text.DENSE, "model": self.mapping.model}
+            if self.mapping.is_derived:
+                dense["source"] = [text.payload_path(self.mapping.text)]
             vectors.append(dense | {"metric": METRICS[self._distance]})
         return Settings({"vectors": vectors, "multitenant": self.mapping.tenant is not None})
 

@@ -8,7 +8,7 @@ import time
 
 import msgspec
 
-from vectron.data import checkpoint, verify
+from vectron.data import checkpoint, sync, verify
 from vectron.data.errors import (
     INVALID_REQUEST,
     RequestFailed,
@@ -34,6 +34,8 @@ class LoadOptions:
     append: bool  # accept a collection that this job did not create
     restart: bool  # read the source from the beginning
     verify: bool
+    sync: bool = False  # write only the rows that differ, and delete the points without a row
+    allow_mass_delete: bool = False
 
 
 class _State(msgspec.Struct):
@@ -49,6 +51,8 @@ class _State(msgspec.Struct):
     written_count: int = 0
     skipped_count: int = 0
     replaced_count: int = 0  # written rows that did not add a point
+    unchanged_count: int = 0  # rows that a synchronization did not have to write
+    deleted_count: int = 0
     skip_log_bytes: int = 0
     vectorless_count: int = 0  # points that were written without any vector
     first_vectorless: str = ""  # file and row of the first such point
@@ -76,28 +80,34 @@ class Loader:
         )
         self._next_save = 0
         self._byte_fields = []  # the vector fields whose datatype is uint8
+        self._datatypes = {}  # by vector field
 
     def run(self):
         """Returns a summary, or raises TransferError."""
         state, collection = self._state, self._collection
         resumed_at, load_s = state.position, 0
         if not state.finished:
+            stale_ids = self._find_stale_ids()
             settings = self._prepare_collection() if state.creates_collection else None
             self._save()
             collection.create_indexes(self._source.missing_indexes)
-            self._read_datatypes()
+            self._read_fields()
             started = time.monotonic()
             self._write_points()
             load_s = time.monotonic() - started
             for name, ids in self._source.id_sets():
                 collection.write_id_set(name, ids)
-            added_count = collection.count() - state.initial_count
+            if stale_ids:
+                collection.delete(stale_ids)
+                state.deleted_count += len(stale_ids)
+            added_count = collection.count() - state.initial_count + state.deleted_count
             state.replaced_count = max(0, state.written_count - added_count)
             if self._options.verify:
                 self._verify()
             # Limits and expiry are set last because they could disturb the requests above. Aliases
             # are set last so that they never expose a partial collection.
             if settings:
+                collection.set_sources(settings)
                 collection.set_policies(settings)
                 collection.set_strict_mode(settings.strict_mode)
             for alias in self._source.aliases:
@@ -108,9 +118,13 @@ class Loader:
             print_status(
                 f"warning: {state.skipped_count} rows were skipped. See {self._skip_log.path}."
             )
-        if state.replaced_count:
+        if state.replaced_count and not self._options.sync:
             print_status(f"warning: {state.replaced_count} rows replaced a point with the same id.")
-        if state.vectorless_count and self._source.expects_vectors:
+        if (
+            state.vectorless_count
+            and self._source.expects_vectors
+            and not collection.derived_fields
+        ):
             print_status(
                 f"warning: {state.vectorless_count} of {state.written_count} points have no "
                 f"vector, so no vector search finds them. The first is {state.first_vectorless}."
@@ -124,6 +138,8 @@ class Loader:
             "verified": self._options.verify,
             "load_seconds": round(load_s, 3),
         }
+        if self._options.sync:
+            summary |= {"unchanged": state.unchanged_count, "deleted": state.deleted_count}
         if state.unembedded_count:
             print_status(
                 f"warning: the model rejected the text of {state.unembedded_count} rows. They are "
@@ -159,10 +175,10 @@ class Loader:
             self._require_unused(ids, own=range(*saved.generated_ids))
             state.creates_collection = saved.creates_collection
             state.initial_count = saved.initial_count
-        elif collection_id and not options.append:
+        elif collection_id and not (options.append or options.sync):
             raise TransferError(
                 f"the collection {name} exists. Pass --append to write into it, which replaces "
-                "points with the same ids."
+                "points with the same ids, or --sync to make it equal to the input."
             )
         elif collection_id:
             self._require_unused(ids, own=range(0))
@@ -187,12 +203,28 @@ class Loader:
             "existing points, or --id COLUMN."
         )
 
-    def _read_datatypes(self):
-        for name, datatype in self._collection.settings().datatypes.items():
+    def _find_stale_ids(self):
+        options = self._options
+        if not options.sync or not self._collection.unique_id():
+            return []
+        ids = sync.stale_ids(self._source, self._collection, options.allow_mass_delete)
+        if ids is None:
+            print_status("warning: no point will be deleted, because some rows cannot be read")
+        return ids
+
+    def _read_fields(self):
+        self._collection.read_derived_fields()
+        self._datatypes = self._collection.settings().datatypes
+        for name, datatype in self._datatypes.items():
             if datatype == "DATATYPE_UINT8":
                 self._byte_fields.append(name)
             elif datatype == "DATATYPE_FLOAT16" and not self._state.creates_collection:
                 print_status(f"warning: the vector field '{name}' rounds components to float16.")
+
+    def _without_exported_vectors(self, row):
+        """An existing derived field takes no vectors, not even those of an export of itself."""
+        is_dropped = type(row) is Point and self._source.has_derived_vectors
+        return self._collection.without_derived(row) if is_dropped else row
 
     def _problem(self, row):
         """Returns why the row cannot be stored as it is, or None."""
@@ -255,9 +287,9 @@ class Loader:
         """Upserts the batch's valid rows.
 
         Returns the errors of the bad rows, and those of the rows that were stored without their
-        embedding, each by row index.
+        embedding, each by row index. The third result is the number of rows that were stored already.
         """
-        rows, unembedded = list(batch.rows), {}
+        rows, unembedded = list(map(self._without_exported_vectors, batch.rows)), {}
         reasons = {index: why for index, row in enumerate(rows) if (why := self._problem(row))}
 
         def write(indexes):
@@ -267,7 +299,11 @@ class Loader:
             if reasons and not self._options.skip_bad_rows and min(reasons) < indexes[0]:
                 return  # An earlier row is bad, and the import will stop there.
             try:
-                return self._collection.upsert([rows[index] for index in indexes])
+                rejected = self._collection.upsert([rows[index] for index in indexes])
+                unembedded.update(
+                    (i, rejected[rows[i].id]) for i in indexes if rows[i].id in rejected
+                )
+                return
             except RequestFailed as error:
                 if error.reason not in INVALID_REQUEST:
                     raise
@@ -284,10 +320,14 @@ class Loader:
                 reasons[index] = reason
                 unembedded.pop(index, None)  # The row may have a second problem.
 
-        write([index for index, row in enumerate(rows) if row and index not in reasons])
-        return reasons, unembedded
+        valid = {index: row for index, row in enumerate(rows) if row and index not in reasons}
+        changed = list(valid)
+        if self._options.sync:
+            changed = sync.changed_rows(valid, self._collection, self._datatypes)
+        write(changed)
+        return reasons, unembedded, len(valid) - len(changed)
 
-    def _record(self, batch, reasons, unembedded):
+    def _record(self, batch, reasons, unembedded, unchanged_count):
         state = self._state
         if reasons and not self._options.skip_bad_rows:
             self._save()
@@ -309,7 +349,10 @@ class Loader:
                 state.vectorless_count += 1
                 state.first_vectorless = state.first_vectorless or batch.locate(index)
         state.position, state.cursor = batch.position + len(batch.rows), batch.cursor
-        state.written_count += sum(row is not None for row in batch.rows) - len(reasons)
+        state.written_count += (
+            sum(row is not None for row in batch.rows) - len(reasons) - unchanged_count
+        )
+        state.unchanged_count += unchanged_count
         state.skipped_count += len(reasons)
         state.skip_log_bytes = self._skip_log.size_bytes
         if time.monotonic() >= self._next_save:

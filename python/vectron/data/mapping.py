@@ -65,6 +65,7 @@ class Mapping:
     text: str | None = None  # the column to make searchable by keyword
     model: str | None = None  # also embeds `text`
     has_bm25: bool = False  # whether `text` gets a BM25 vector instead of a text index
+    is_derived: bool = False  # whether the collection embeds the payload field `text` by itself
     types: dict[str, str] = dataclasses.field(default_factory=dict)  # of the columns with Text
     non_finite_as_null: bool = False
     tenant: str | None = None  # the column that names each row's tenant
@@ -82,7 +83,7 @@ class Mapping:
     @functools.cached_property
     def text_models(self):
         """The model of each vector field that the server computes from the text."""
-        return text.models(self.model, self.has_bm25)
+        return text.models(None if self.is_derived else self.model, self.has_bm25)
 
     def points(self, file, first_position, start=0):
         """Skips `start` rows of a Table, then yields a Point, a BadRow or None for each row.
@@ -511,6 +512,7 @@ def resolve(options, columns, declared_vectors=None):
         text=options.text,
         model=options.model,
         has_bm25=options.text is not None and not is_indexable,
+        is_derived=bool(is_indexable),
         types=types,
         non_finite_as_null=options.non_finite_as_null,
         tenant=tenant,

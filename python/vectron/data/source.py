@@ -31,6 +31,7 @@ class Source(abc.ABC):
     fingerprint: object  # JSON value that identifies the input; a change invalidates checkpoints
     has_unique_ids = True
     expects_vectors = False  # whether to warn about points that have no vector
+    has_derived_vectors = False  # whether its rows have vectors that a server has derived
     aliases = ()
     missing_indexes = {}  # payload indexes that even an existing collection gets, as in Settings
     generated_ids = range(0)  # the ids that the rows get because they have none of their own
@@ -66,6 +67,7 @@ class SourceWithTenants(Source):
         self._source = source
         self._field = field
         self.row_count, self.aliases = source.row_count, source.aliases
+        self.has_derived_vectors = source.has_derived_vectors
         self.fingerprint = [source.fingerprint, field]
 
     def settings(self):

@@ -9,6 +9,7 @@ DENSE = "dense"
 BM25 = "bm25"
 BM25_MODEL = "qdrant/bm25"
 CHUNK_FIELDS = ("path", "section", "text")  # the payload fields with the words that find a chunk
+CHUNK_SOURCE = ["context", "text"]  # those from which its vector is derived
 INDEX = {"type": "text", "scoring": True}
 _UNQUOTED_KEY = re.compile(r"[A-Za-z0-9_\x80-\U0010ffff-]+")
 
@@ -128,7 +129,7 @@ def model_for_collection(name, config, model):
     if model and recorded and model.lower() != recorded.lower():
         raise TransferError(
             f"the collection {name} was embedded with {recorded}, not {model}. To change the "
-            "model, use a new collection."
+            f"model, run `vectron model {name} {model}`."
         )
     if has_dense and not (recorded or model):
         raise TransferError(f"the vector field '{DENSE}' of {name} records no model. Name one.")

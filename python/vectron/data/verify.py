@@ -5,7 +5,7 @@ import itertools
 import sqlite3
 
 from vectron.data.errors import TransferError, progress
-from vectron.data.points import BadRow, Point, round_vector
+from vectron.data.points import BadRow, Document, Point, round_vector
 
 _LINE_BREAKS = str.maketrans("\r\n", "  ")
 
@@ -20,12 +20,18 @@ def _normalize_payload(payload):
     return payload.translate(_LINE_BREAKS).strip() or "{}"
 
 
-def _difference(expected, stored, datatypes):
+def difference(expected, stored, datatypes):
+    """Returns how the Point `stored`, which may be None, differs from a row, or else None."""
     if stored is None:
         return "is missing from the collection"
     if type(expected) is not Point:
         return expected.difference(stored, datatypes)
-    vectors = {name: round_vector(v, datatypes.get(name)) for name, v in expected.vectors.items()}
+    vectors = {
+        name: stored.vectors.get(name)
+        if type(v) is Document
+        else round_vector(v, datatypes.get(name))
+        for name, v in expected.vectors.items()
+    }
     if vectors != stored.vectors:
         return "has different vectors in the collection"
     if expected.payload != stored.payload:
@@ -76,8 +82,9 @@ def verify_points(source, collection, batch_size, skipped_positions=(), unembedd
         for batch, expected in _expected_points(batches, *positions):
             stored = collection.get(expected) if expected else {}
             for point_id, (index, point) in expected.items():
-                if difference := _difference(point, stored.get(point_id), datatypes):
-                    entry = repr(point_id), f"{batch.locate(index)}: id {point_id} {difference}"
+                point = collection.without_derived(point) if type(point) is Point else point
+                if problem := difference(point, stored.get(point_id), datatypes):
+                    entry = repr(point_id), f"{batch.locate(index)}: id {point_id} {problem}"
                     differences.execute("REPLACE INTO rows VALUES (?, ?)", entry)
                     has_differences = True
                 elif has_differences:

@@ -14,6 +14,7 @@
 #include "api/rest/qdrant_json/settings_json.h"
 #include "gateway/decode_budget.h"
 #include "gateway/tenancy.h"
+#include "model/derived_vectors.h"
 #include "model/payload/index_message.h"
 #include "model/payload/uuid.h"
 #include "model/settings_reflection.h"
@@ -58,6 +59,9 @@ StatusOr<VectorConfig> ToVectorConfig(const v1::VectorConfig& message) {
   VectorConfig config{.name = message.name(), .dimension = message.dimension()};
   config.idf_weighting = message.idf_weighting();
   config.model = message.model();
+  VECTRON_ASSIGN_OR_RETURN(config.source,
+                           TextSource::Make({message.source().begin(), message.source().end()},
+                                            message.source_template()));
   config.on_disk = message.on_disk();
   if (!v1::Datatype_IsValid(message.datatype())) {
     return InvalidArgument(
@@ -92,6 +96,8 @@ void FillVectorConfig(const VectorConfig& config, v1::VectorConfig* out) {
   out->set_kind(static_cast<v1::VectorKind>(config.kind));
   out->set_idf_weighting(config.idf_weighting);
   out->set_model(config.model);
+  for (const PayloadPath& path : config.source.fields()) out->add_source(path.ToString());
+  out->set_source_template(config.source.text_template());
   out->set_on_disk(config.on_disk);
   out->set_datatype(static_cast<v1::Datatype>(config.datatype));
   if (!config.is_sparse()) FillIndexSettings(config.index, out->mutable_hnsw());
@@ -528,7 +534,7 @@ void FillCollection(const cluster::CollectionInfo& info, v1::Collection* out) {
     rest::WriteMessage(policies, &json);
   }
   for (const VectorConfig& vector : info.config.vectors) {
-    FillVectorConfig(vector, config->add_vectors());
+    if (!IsAlternateName(vector.name)) FillVectorConfig(vector, config->add_vectors());
   }
   for (const auto& [field, index] : info.payload_schema) {
     FillPayloadIndex(index, &(*out->mutable_payload_schema())[field]);

@@ -21,10 +21,12 @@ vectron_library(vectron_api_rest
     cluster_routes.cc
     collection_routes.cc
     console_routes.cc
+    derived_routes.cc
     qdrant_json/backup_json.cc
     qdrant_json/cluster_json.cc
     qdrant_json/collection_json.cc
     qdrant_json/declared_settings.cc
+    qdrant_json/derived_json.cc
     qdrant_json/fields.cc
     qdrant_json/formula_json.cc
     qdrant_json/id_set_json.cc

@@ -69,6 +69,7 @@ RestServer::RestServer(const RestOptions& options, auth::AccessControl* access,
   AddQueryRoutes(context_, &router_);
   AddIdSetRoutes(context_, &router_);
   AddTenantRoutes(context_, &router_);
+  AddDerivedVectorRoutes(context_, &router_);
   AddGroupedQueryRoutes(context_, &router_);
   AddMatrixRoutes(context_, &router_);
   AddBackupRoutes(context_, &router_);

@@ -105,6 +105,7 @@ void AddAdminRoutes(const RestContext& context, Router* router);
 void AddConsoleRoutes(std::span<const ConsoleFile> files, Router* router);
 void AddAliasRoutes(const RestContext& context, Router* router);
 void AddCollectionRoutes(const RestContext& context, Router* router);
+void AddDerivedVectorRoutes(const RestContext& context, Router* router);
 void AddPointReadRoutes(const RestContext& context, Router* router);
 void AddWriteRoutes(const RestContext& context, Router* router);
 void AddQueryRoutes(const RestContext& context, Router* router);

@@ -502,7 +502,6 @@ TEST_F(RestApiTest, RejectsInvalidPoints) {
         << id;
   }
   EXPECT_THAT(upsert(R"({"vector":[1,0]})"), HasSubstr("points[0]: 'id' is missing"));
-  EXPECT_THAT(upsert(R"({"id":1})"), HasSubstr("points[0]: 'vector' is missing"));
   EXPECT_THAT(upsert(R"({"id":1,"vector":[1,0],"payload":[]})"), HasSubstr("expected an object"));
   EXPECT_THAT(upsert(R"({"id":1,"vector":[1,0],"vectors":[]})"), HasSubstr("together"));
   EXPECT_THAT(upsert(R"({"id":1,"vector":[1,0],"x":[]})"), HasSubstr("unknown field"));

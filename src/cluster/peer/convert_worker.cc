@@ -16,7 +16,7 @@ namespace vectron {
 // Parts of requests ---------------------------------------------------------------------------
 
 VECTRON_MAP_PROTO(cluster::ShardRoute, peer::ShardRoute) {
-  VECTRON_FIELDS(shard, version);
+  VECTRON_FIELDS(shard, version, derived_fields_hash, fence_version);
   VECTRON_FIELD(catalog_version, value.catalog.version);
   VECTRON_FIELD(via_alias, value.catalog.via_alias);
 }
@@ -151,7 +151,7 @@ VECTRON_MAP_PROTO(SearchExplanation, peer::SearchExplanation) {
 }
 
 VECTRON_MAP_PROTO(NamedVector, peer::Vector) {
-  VECTRON_FIELDS(name, values, indices, vector_count);
+  VECTRON_FIELDS(name, values, indices, vector_count, text_hash);
 }
 VECTRON_MAP_PROTO(std::vector<NamedVector>, peer::Records::Vectors) {
   VECTRON_FIELD(vectors, value);
@@ -278,10 +278,13 @@ VECTRON_MAP_PROTO(StatisticsGroup, peer::StatisticsGroup) {
   MapGroupSize(io, value, VECTRON_SUBMESSAGE(value));
 }
 
+VECTRON_MAP_PROTO(DerivedCount, peer::ShardStats::DerivedCount) { VECTRON_FIELDS(field, count); }
+
 VECTRON_MAP_PROTO(ShardStats, peer::ShardStats) {
   VECTRON_FIELDS(point_count, indexed_vector_count, unindexed_vector_count, index_bytes,
                  store_bytes, applied, unindexed_payload_count, vector_bytes, searches_per_second,
-                 writes_per_second, ivf_fields, shrinkable_index_bytes);
+                 writes_per_second, ivf_fields, shrinkable_index_bytes, derived_counts,
+                 points_hash);
 }
 
 VECTRON_MAP_PROTO(ShardFile, peer::FileTransferResponse::File) {

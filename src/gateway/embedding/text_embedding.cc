@@ -1,24 +1,34 @@
-#include "gateway/text_embedding.h"
+#include "gateway/embedding/text_embedding.h"
 
+#include <absl/container/flat_hash_map.h>
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <cmath>
+#include <map>
 #include <memory>
 #include <utility>
 
 #include "gateway/catalog_check.h"
 #include "gateway/core.h"
 #include "gateway/embedder.h"
+#include "gateway/fan_out.h"
 #include "gateway/query/query_plan.h"
+#include "gateway/read_requests.h"
 #include "gateway/tenancy.h"
+#include "model/cluster_version.h"
+#include "model/derived_vectors.h"
+#include "model/select.h"
 #include "model/validation.h"
+#include "model/vector_values.h"
 
 namespace vectron::gateway {
 namespace {
 
 // Limits the distinct pairs of vector field and model in one request, which are embedded in turn.
 constexpr size_t kTextGroupsMax = 2 * kVectorFieldsMax;
+constexpr size_t kPointsPerLookup = 256;
+constexpr std::chrono::seconds kOptionalWaitMax{5};  // See TextSlot::Need::kIfAvailable.
 
 std::string DescribeField(std::string_view name) {
   return name.empty() ? "the unnamed vector field" : fmt::format("vector field '{}'", name);
@@ -77,61 +87,83 @@ void CallEmbedder(const Core& core, EmbeddingRequest request, Callback<Embedding
                   request.model)));
 }
 
-// One call to Gateway::Embed. Its callbacks keep it alive, and run one at a time.
-class TextEmbedding : public std::enable_shared_from_this<TextEmbedding> {
+// One call to Gateway::Embed.
+class TextEmbedding {
  public:
   TextEmbedding(Core* core, std::string collection, std::vector<TextSlot> slots, TextRole role,
-                RequestOptions options, Callback<EmbedResult> done)
+                RequestOptions options)
       : core_(*core),
         collection_(std::move(collection)),
         slots_(std::move(slots)),
         role_(role),
-        options_(std::move(options)),
-        done_(std::move(done)) {
+        options_(std::move(options)) {
     EnsureCatalogSnapshot(CatalogSnapshot::Pin::kNever, &options_.catalog);
     result_.memory = std::make_shared<MemoryCharge>(core_.BudgetOf(&options_));
   }
 
-  void Run() {
-    const CatalogSnapshot::Resolution resolved =
-        options_.catalog->Resolve(collection_, core_.routing());
-    Status status = Plan(resolved.collection);
-    if (status.ok()) return EmbedNextGroup();
-    const Reason reason = ReasonOf(status);
-    if (resolved.is_confirmed || options_.catalog->is_pinned() || reason == Reason::kRateLimited ||
-        reason == Reason::kOverloaded) {
-      return done_(std::move(status));
+  Task<EmbedResult> Run() {
+    VECTRON_CO_RETURN_IF_ERROR(co_await PlanWithCurrentMetadata());
+    for (Group& group : groups_) {
+      if (role_ == TextRole::kDocument) (co_await CopyStoredVectors(group)).IgnoreError();
+      const Status status = co_await EmbedGroup(&group);
+      if (status.ok()) {
+        result_.models.push_back(group.use);
+      } else if (group.need == Need::kIfAvailable) {
+        result_.failed_fields.push_back(group.use.field);
+      } else {
+        KeepForRetry();
+        co_return status;
+      }
     }
-    // The rejection is based on cached metadata. Make sure that the metadata is current, and retry.
-    ConfirmOrRefreshMetadata(&core_, collection_, options_,
-                             [self = shared_from_this()](const StatusOr<bool>& replaced) {
-                               replaced.ok() ? self->Run() : self->done_(replaced.status());
-                             });
+    co_return std::move(result_);
   }
 
  private:
-  // The texts that have the same vector field and model.
+  using Need = TextSlot::Need;
+
+  // The texts that have the same vector field, model and need.
   struct Group {
     FieldModel use;
-    uint32_t dimension = 0;
-    Datatype datatype = Datatype::kFloat32;
+    const VectorConfig* field = nullptr;  // Points into `view_`.
+    Need need = Need::kRequired;
     std::vector<const TextSlot*> slots = {};
+    std::vector<const TextSlot*> sent = {};  // Those whose vectors the provider has computed.
   };
 
-  // Does every check that needs no provider, so that a rejected request costs nothing there.
-  Status Plan(const CollectionView& collection) {
-    if (options_.guard != nullptr) {
-      VECTRON_RETURN_IF_ERROR(
-          options_.guard->Admit(collection_, collection.info, options_.tenants));
+  Task<> PlanWithCurrentMetadata() {
+    while (true) {
+      const CatalogSnapshot::Resolution resolved =
+          options_.catalog->Resolve(collection_, core_.routing());
+      view_ = resolved.collection;
+      const Status status = Plan();
+      const Reason reason = ReasonOf(status);
+      if (status.ok() || resolved.is_confirmed || options_.catalog->is_pinned() ||
+          reason == Reason::kRateLimited || reason == Reason::kOverloaded) {
+        co_return status;
+      }
+      // The rejection is based on cached metadata, which may be outdated.
+      const StatusOr<bool> refreshed = co_await AwaitCall<bool>([&](auto done) {
+        ConfirmOrRefreshMetadata(&core_, collection_, options_, std::move(done));
+      });
+      VECTRON_CO_RETURN_IF_ERROR(refreshed.status());
     }
-    if (!collection) return CollectionNotFound(collection_);
+  }
+
+  // Does every check that needs no provider, so that a rejected request costs nothing there.
+  Status Plan() {
+    if (options_.guard != nullptr)
+      VECTRON_RETURN_IF_ERROR(options_.guard->Admit(collection_, view_.info, options_.tenants));
+    if (!view_) return CollectionNotFound(collection_);
     groups_.clear();
     size_t vector_bytes = 0;
     for (const TextSlot& slot : slots_) {
-      VECTRON_ASSIGN_OR_RETURN(const VectorConfig* field,
-                               FindVectorConfig(collection->config, slot.field));
-      VECTRON_RETURN_IF_ERROR(AddToGroup(*field, slot));
-      vector_bytes += field->dimension * sizeof(float);
+      const StatusOr<const VectorConfig*> field = FindVectorConfig(view_->config, slot.field);
+      // An alternate field can be removed at any time.
+      if (!field.ok() && slot.need >= Need::kIfAvailable) continue;
+      VECTRON_RETURN_IF_ERROR(field.status());
+      VECTRON_RETURN_IF_ERROR(AddToGroup(**field, slot));
+      // A change of model must not make requests too large that were valid before.
+      if (slot.need < Need::kIfAvailable) vector_bytes += (*field)->dimension * sizeof(float);
     }
     // A short text can become a large vector. Later stages rely on the request size limit.
     if (vector_bytes > core_.limits().request_bytes_max) {
@@ -146,7 +178,7 @@ class TextEmbedding : public std::enable_shared_from_this<TextEmbedding> {
   Status AddToGroup(const VectorConfig& field, const TextSlot& slot) {
     VECTRON_ASSIGN_OR_RETURN(const std::string_view model, ChooseModel(field, *slot.input));
     auto group = std::find_if(groups_.begin(), groups_.end(), [&](const Group& other) {
-      return other.use.field == field.name && other.use.model == model;
+      return other.field == &field && other.use.model == model && other.need == slot.need;
     });
     if (group == groups_.end()) {
       if (groups_.size() == kTextGroupsMax) {
@@ -155,57 +187,156 @@ class TextEmbedding : public std::enable_shared_from_this<TextEmbedding> {
                                      "and embedding model",
                                      kTextGroupsMax));
       }
-      group = groups_.insert(
-          group, Group{{field.name, std::string(model)}, field.dimension, field.datatype});
+      group = groups_.insert(group, Group{{field.name, std::string(model)}, &field, slot.need});
     }
     group->slots.push_back(&slot);
     return OkStatus();
   }
 
-  EmbeddingRequest RequestOf(const Group& group) const {
+  // Nodes of older releases cannot store text hashes.
+  bool StoresHashes() const {
+    return role_ == TextRole::kDocument && IsEnabled(kDerivedVectors, view_.map->cluster_version);
+  }
+
+  void Deliver(const Group& group, const TextSlot& slot, std::vector<float> vector) const {
+    *slot.vector = std::move(vector);
+    if (StoresHashes()) *slot.text_hash = TextHash(group.use.model, slot.input->text);
+  }
+
+  // Errors are ignored, because the provider can compute what is not found.
+  Task<> CopyStoredVectors(const Group& group) {
+    std::multimap<PointId, const TextSlot*> slots_by_id;
+    for (const TextSlot* slot : group.slots) {
+      if (slot->stored_in.has_value()) slots_by_id.emplace(*slot->stored_in, slot);
+    }
+    for (auto next = slots_by_id.begin(); next != slots_by_id.end() && StoresHashes();) {
+      std::vector<PointId> ids;
+      for (; next != slots_by_id.end() && ids.size() < kPointsPerLookup; ++next)
+        ids.push_back(next->first);
+      const auto stored = co_await AwaitCall<RecordsResult>(
+          [&](auto done) { ReadVectors(*group.field, std::move(ids), std::move(done)); });
+      VECTRON_CO_RETURN_IF_ERROR(stored.status());
+      for (const Record& record : stored->records) {
+        const uint64_t hash = TextHashOf(*group.field, record);
+        for (auto [it, end] = slots_by_id.equal_range(record.id); it != end; ++it) {
+          if (hash == TextHash(group.use.model, it->second->input->text))
+            Deliver(group, *it->second, record.vectors.front().values);
+        }
+      }
+    }
+    co_return OkStatus();
+  }
+
+  void ReadVectors(const VectorConfig& field, std::vector<PointId> ids,
+                   Callback<RecordsResult> done) const {
+    Select select = SelectPaths(field.source.fields());
+    select.vectors = true;
+    select.vector_names = {field.name};
+    RequestOptions read{.deadline = options_.deadline,
+                        .cancelled = options_.cancelled,
+                        .must_offload = true,
+                        .origin = RequestOptions::Origin::kInternalRead,
+                        // The vectors must be those of the models in `view_`.
+                        .catalog = std::make_shared<CatalogSnapshot>(CatalogSnapshot::Pin::kAlways,
+                                                                     CachedMap{view_.map}),
+                        .guard = options_.guard,
+                        .client = options_.client};
+    // Spares the snapshot a confirmation while a change of the settings is pending.
+    read.catalog->SetCurrentMap(view_.map);
+    for (const PointId& id : ids) {
+      if (id.has_tenant() && (read.tenants.empty() || read.tenants.back() != id.tenant()))
+        read.tenants.emplace_back(id.tenant());
+    }
+    RunOperation(&core_, GetOperation(collection_, std::move(ids), std::move(select),
+                                      std::move(read), std::move(done)));
+  }
+
+  // Returns 0 if the record has no vector, or if its text is not known.
+  static uint64_t TextHashOf(const VectorConfig& field, const Record& record) {
+    if (record.vectors.empty()) return 0;
+    const uint64_t hash = record.vectors.front().text_hash;
+    if (hash != 0 || !field.is_derived()) return hash;
+    // The vector is from before the field became derived.
+    return TextHash(field.model, field.source.TextOf(record.payload).value_or(""));
+  }
+
+  EmbeddingRequest RequestOf(const Group& group, const std::vector<const TextSlot*>& slots) const {
     EmbeddingRequest request{.model = group.use.model,
                              .role = role_,
-                             .dimension = group.dimension,
+                             .dimension = group.field->dimension,
                              .deadline = options_.deadline,
                              .cancelled = options_.cancelled,
-                             .client = options_.client};
-    for (const TextSlot* slot : group.slots) request.texts.push_back(slot->input);
+                             .client = options_.client,
+                             .is_background = options_.is_background};
+    if (group.need == Need::kIfAvailable) {
+      const TimePoint now = core_.clock().Now();
+      request.deadline = now + std::min<Duration>((request.deadline - now) / 3, kOptionalWaitMax);
+    }
+    for (const TextSlot* slot : slots) request.texts.push_back(slot->input);
     return request;
   }
 
-  void EmbedNextGroup() {
-    if (result_.models.size() == groups_.size()) return Finish(std::move(result_));
-    const Group& group = groups_[result_.models.size()];
-    CallEmbedder(core_, RequestOf(group),
-                 [self = shared_from_this(), &group](StatusOr<Embeddings> vectors) {
-                   Status status = vectors.status();
-                   if (status.ok() && self->role_ == TextRole::kDocument) {
-                     status = CheckDatatype(group.datatype, group.use, *vectors);
-                   }
-                   if (!status.ok()) return self->Fail(std::move(status));
-                   for (size_t i = 0; i < group.slots.size(); ++i) {
-                     *group.slots[i]->vector = std::move((*vectors)[i]);
-                   }
-                   self->result_.models.push_back(group.use);
-                   self->EmbedNextGroup();
-                 });
+  Task<> EmbedGroup(Group* group) {
+    std::vector<const TextSlot*> distinct;
+    absl::flat_hash_map<std::string_view, size_t> positions;  // In `distinct`, by text.
+    for (const TextSlot* slot : group->slots) {
+      if (!slot->vector->empty() || group->need == Need::kIfStored) continue;
+      if (positions.emplace(slot->input->text, distinct.size()).second) distinct.push_back(slot);
+    }
+    if (distinct.empty()) co_return OkStatus();
+    EmbeddingRequest request = RequestOf(*group, distinct);
+    std::map<size_t, std::string> rejections;
+    if (group->need != Need::kRequired)
+      request.on_rejected = [&](size_t i, std::string reason) {
+        rejections[i] = std::move(reason);
+      };
+    VECTRON_CO_ASSIGN_OR_RETURN(const Embeddings vectors, co_await Call(std::move(request)));
+    if (rejections.size() == distinct.size())
+      VECTRON_CO_RETURN_IF_ERROR(co_await CheckModelAcceptsText(*group));
+    if (role_ == TextRole::kDocument)
+      VECTRON_CO_RETURN_IF_ERROR(CheckDatatype(group->field->datatype, group->use, vectors));
+    for (const TextSlot* slot : group->slots) {
+      if (!slot->vector->empty()) continue;
+      const size_t position = positions.at(slot->input->text);
+      if (rejections.contains(position)) {
+        result_.rejections[static_cast<size_t>(slot - slots_.data())] = rejections[position];
+      } else {
+        Deliver(*group, *slot, vectors[position]);
+      }
+    }
+    group->sent = std::move(distinct);
+    co_return OkStatus();
   }
 
-  void Fail(Status status) {
-    for (size_t i = 0; i < result_.models.size(); ++i) {
-      Embeddings vectors;
-      for (const TextSlot* slot : groups_[i].slots) vectors.push_back(std::move(*slot->vector));
-      core_.options().embedder->KeepForRetry(RequestOf(groups_[i]), std::move(vectors));
-    }
-    Finish(std::move(status));
+  // Some providers report their own faults, such as an unknown model, like a bad text.
+  Task<> CheckModelAcceptsText(const Group& group) {
+    EmbeddingRequest request = RequestOf(group, {});
+    request.texts.push_back(std::make_shared<TextInput>(TextInput{.text = "a"}));
+    const StatusOr<Embeddings> vectors = co_await Call(std::move(request));
+    co_return vectors.status();
   }
 
   // The rest of the request must not run on a thread of the embedder, which other texts wait for.
-  void Finish(StatusOr<EmbedResult> result) {
-    core_.RunOnComputePool(SchedulingKeyOfRequest(collection_, options_), options_.budget,
-                           [done = std::move(done_), result = std::move(result)]() mutable {
-                             done(std::move(result));
-                           });
+  Task<Embeddings> Call(EmbeddingRequest request) {
+    co_return co_await AwaitCall<Embeddings>([&](auto done) {
+      CallEmbedder(core_, std::move(request),
+                   [this, done = std::move(done)](StatusOr<Embeddings> vectors) mutable {
+                     core_.RunOnComputePool(
+                         SchedulingKeyOfRequest(collection_, options_), options_.budget,
+                         [done = std::move(done), vectors = std::move(vectors)]() mutable {
+                           done(std::move(vectors));
+                         });
+                   });
+    });
+  }
+
+  void KeepForRetry() const {
+    for (const Group& group : groups_) {
+      Embeddings vectors;
+      for (const TextSlot* slot : group.sent) vectors.push_back(std::move(*slot->vector));
+      if (vectors.empty()) continue;
+      core_.options().embedder->KeepForRetry(RequestOf(group, group.sent), std::move(vectors));
+    }
   }
 
   Core& core_;
@@ -213,26 +344,26 @@ class TextEmbedding : public std::enable_shared_from_this<TextEmbedding> {
   const std::vector<TextSlot> slots_;
   const TextRole role_;
   RequestOptions options_;
-  Callback<EmbedResult> done_;
+  CollectionView view_;
   std::vector<Group> groups_;
-  EmbedResult result_;  // Has one model for each finished group.
+  EmbedResult result_;
 };
 
 }  // namespace
 
-void TakeTexts(WriteOp* op, std::vector<TextSlot>* slots) {
-  std::visit(
-      [&](auto& body) {
-        if constexpr (requires { body.points; }) {
-          for (Point& point : body.points) {
-            for (NamedVector& vector : point.vectors) {
-              if (vector.text == nullptr) continue;
-              slots->push_back({vector.name, std::move(vector.text), &vector.values});
-            }
-          }
-        }
-      },
-      *op);
+void TakeTexts(WriteOp* op, const Tenants& tenants, std::vector<TextSlot>* slots) {
+  for (Point& point : MutableWrittenPoints(op)) {
+    for (NamedVector& vector : point.vectors) {
+      if (vector.text == nullptr) continue;
+      // Several tenants get the same text, so it is enough to look at one of them.
+      const std::string_view tenant =
+          point.id.has_tenant() || tenants.empty() ? point.id.tenant() : tenants.front();
+      const PointId id =
+          vector.text->same_as.empty() ? point.id : *PointId::FromKey(vector.text->same_as);
+      slots->push_back({vector.name, std::move(vector.text), &vector.values, &vector.text_hash,
+                        id.WithTenant(tenant)});
+    }
+  }
 }
 
 void TakeTexts(QueryTree* tree, std::vector<TextSlot>* slots) {
@@ -245,12 +376,11 @@ void TakeTexts(QueryTree* tree, std::vector<TextSlot>* slots) {
   });
 }
 
-void EmbedTexts(Core* core, std::string collection, std::vector<TextSlot> slots, TextRole role,
-                RequestOptions options, Callback<EmbedResult> done) {
-  if (Status status = ValidateCollectionName(collection); !status.ok()) return done(status);
-  std::make_shared<TextEmbedding>(core, std::move(collection), std::move(slots), role,
-                                  std::move(options), std::move(done))
-      ->Run();
+Task<EmbedResult> EmbedTexts(Core* core, std::string collection, std::vector<TextSlot> slots,
+                             TextRole role, RequestOptions options) {
+  VECTRON_CO_RETURN_IF_ERROR(ValidateCollectionName(collection));
+  TextEmbedding embedding(core, std::move(collection), std::move(slots), role, std::move(options));
+  co_return co_await embedding.Run();
 }
 
 void ScoreTexts(Core* core, const std::string& collection, const RerankQuery& query,
@@ -306,8 +436,8 @@ void ProbeModels(Core* core, const CollectionConfig* before, CollectionConfig* c
     if (vector.dimension == 0) return true;
     if (core->options().embedder == nullptr) return false;
     const VectorConfig* const old =
-        before == nullptr ? nullptr : FindVectorField(before->vectors, vector.name);
-    if (old == nullptr) return vector.datatype == Datatype::kUint8;
+        before == nullptr ? nullptr : FindPredecessor(before->vectors, vector);
+    if (old == nullptr) return vector.datatype == Datatype::kUint8 || vector.is_derived();
     return !IsSameModel(old->model, vector.model);
   };
   const auto field = std::find_if(config->vectors.begin() + static_cast<ptrdiff_t>(first),

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/json_object.h"
+#include "model/derived_vectors.h"
 #include "model/payload/edit.h"
 #include "model/payload/filter.h"
 #include "model/validation.h"
@@ -72,7 +73,10 @@ consensus::ApplyResult ResultOf(const StatusOr<uint64_t>& changed_count) {
 }  // namespace
 
 WriteStage::WriteStage(const Store& store, const StoreState& state)
-    : store_(store), state_(state), batch_(store.database()) {}
+    : store_(store),
+      has_derived_fields_(HasDerivedFields(store.schema().vectors())),
+      state_(state),
+      batch_(store.database()) {}
 
 Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult* result,
                          IdScope scope) {
@@ -434,6 +438,38 @@ void WriteStage::DeleteVector(const StagedPoint& point, size_t field_number) {
   ++state_.garbage.vector_count;
 }
 
+void WriteStage::RemoveVector(StagedPoint& point, size_t field_number, RecordHeader* header) {
+  if (!header->Has(field_number)) return;
+  header->vector_mask &= static_cast<uint16_t>(~BitOf(field_number));
+  DeleteVector(point, field_number);
+  EraseVector(store_.schema().vector(field_number).name, &point.vectors);
+}
+
+Status WriteStage::PlaceVectors(std::string_view payload, std::vector<NamedVector>* vectors) const {
+  if (!has_derived_fields_ && std::none_of(vectors->begin(), vectors->end(), IsDerivedVector))
+    return OkStatus();
+  return PlaceDerivedVectors(store_.schema().vectors(), payload, vectors);
+}
+
+Status WriteStage::RemoveOutdatedVectors(StagedPoint& point, std::string_view old_payload,
+                                         std::string_view payload, RecordHeader* header,
+                                         Status* rejection) {
+  std::vector<size_t> outdated;
+  for (size_t field_number = 0; field_number < store_.schema().size(); ++field_number) {
+    const TextSource& source = store_.schema().vector(field_number).source;
+    if (source.empty() || !header->Has(field_number)) continue;
+    VECTRON_ASSIGN_OR_RETURN(const std::string old_text, source.TextOf(old_payload));
+    VECTRON_ASSIGN_OR_RETURN(const std::string text, source.TextOf(payload));
+    if (text != old_text) outdated.push_back(field_number);
+  }
+  if (outdated.empty()) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(LoadVectors({&positions_.at(point.id), 1}, rejection));
+  VECTRON_RETURN_IF_ERROR(*rejection);
+  for (const size_t field_number : outdated) RemoveVector(point, field_number, header);
+  DescribeVectors(store_.schema(), point.vectors, header);
+  return OkStatus();
+}
+
 StatusOr<WriteStage::ConditionResult> WriteStage::EvaluateCondition(
     std::span<const size_t> positions, const FilterRef& condition) {
   ConditionResult evaluation;
@@ -517,7 +553,9 @@ Status WriteStage::ApplyOp(LogIndex index, UpsertPoints op, Result* result) {
     Point& point = op.points[i];
     RecordHeader header;
     header.version = index.value();
-    DescribeVectors(point.vectors, &header);
+    // A feed copies points that another shard has already checked.
+    if (!is_feed_) VECTRON_RETURN_IF_ERROR(PlaceVectors(point.payload, &point.vectors));
+    DescribeVectors(schema, point.vectors, &header);
     for (const NamedVector& vector : point.vectors) {
       const size_t field_number = *schema.Find(vector.name);
       header.vector_mask |= BitOf(field_number);
@@ -598,9 +636,10 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> point_p
     const std::string payload(current->payload);  // copied because it may point into the batch
     RecordHeader header = LiveHeader(current->header, store_.schema());
     header.version = index.value();
-    alter(point, &header);
-    DescribeVectors(point.vectors, &header);
-    Put(point, header, payload);
+    VECTRON_ASSIGN_OR_RETURN(const bool is_clients, alter(point, payload, &header));
+    DescribeVectors(store_.schema(), point.vectors, &header);
+    // The server's own writes must not delay the point's expiry.
+    Put(point, header, payload, is_clients ? 0 : header.written_at_s);
     return OkStatus();
   };
   VECTRON_RETURN_IF_ERROR(VisitRecords(selected_positions, write));
@@ -619,8 +658,13 @@ Status WriteStage::ApplyOp(LogIndex index, UpdateVectors op, Result* result) {
   absl::flat_hash_map<size_t, std::vector<size_t>>
       updates_by_position;  // points_ index -> op.points indexes
   for (size_t i = 0; i < ids.size(); ++i) updates_by_position[positions_.at(ids[i])].push_back(i);
-  const auto update = [&](StagedPoint& point, RecordHeader* header) {
+  const auto update = [&](StagedPoint& point, std::string_view payload,
+                          RecordHeader* header) -> StatusOr<bool> {
+    bool is_clients = false;
     for (const size_t i : updates_by_position.at(positions_.at(point.id))) {
+      is_clients |=
+          !std::all_of(op.points[i].vectors.begin(), op.points[i].vectors.end(), IsDerivedVector);
+      VECTRON_RETURN_IF_ERROR(PlaceVectors(payload, &op.points[i].vectors));
       for (NamedVector& vector : op.points[i].vectors) {
         const size_t field_number = *store_.schema().Find(vector.name);
         header->vector_mask |= BitOf(field_number);
@@ -629,6 +673,7 @@ Status WriteStage::ApplyOp(LogIndex index, UpdateVectors op, Result* result) {
         point.vectors.push_back(std::move(vector));
       }
     }
+    return is_clients;
   };
   return ChangeVectors(index, point_positions, op.condition, update, result);
 }
@@ -643,13 +688,9 @@ Status WriteStage::ApplyOp(LogIndex index, DeleteVectors op, Result* result) {
     }
     field_numbers.push_back(*field_number);
   }
-  const auto remove = [&](StagedPoint& point, RecordHeader* header) {
-    for (const size_t field_number : field_numbers) {
-      if (!header->Has(field_number)) continue;
-      header->vector_mask &= static_cast<uint16_t>(~BitOf(field_number));
-      DeleteVector(point, field_number);
-      EraseVector(store_.schema().vector(field_number).name, &point.vectors);
-    }
+  const auto remove = [&](StagedPoint& point, std::string_view, RecordHeader* header) {
+    for (const size_t field_number : field_numbers) RemoveVector(point, field_number, header);
+    return StatusOr<bool>(true);
   };
   return ChangeVectors(index, TrackPoints(op.ids), {}, remove, result);
 }
@@ -885,7 +926,11 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
       // The record is older than this batch, so its vectors can be read from the store.
       VECTRON_ASSIGN_OR_RETURN(const std::vector<NamedVector> vectors,
                                store_.ReadVectors(point.key, header, {}, nullptr));
-      DescribeVectors(vectors, &header);
+      DescribeVectors(store_.schema(), vectors, &header);
+    }
+    if (has_derived_fields_) {
+      VECTRON_RETURN_IF_ERROR(
+          RemoveOutdatedVectors(point, current->payload, *payload, &header, &rejection));
     }
     header.version = index.value();
     Put(point, header, *payload);

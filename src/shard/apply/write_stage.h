@@ -156,8 +156,9 @@ class WriteStage {
   // Loads the current vectors of existing points into their StagedPoints. If that exceeds the log
   // entry's scan budget, sets `rejection` and keeps none of the loaded vectors.
   Status LoadVectors(std::span<const size_t> positions, Status* rejection);
-  // `alter(StagedPoint&, RecordHeader*)` updates the point's vectors, the batch, and the header's
-  // bit mask of the vector fields that the point has.
+  // `alter(StagedPoint&, payload, RecordHeader*)` updates the point's vectors, the batch, and the
+  // header's bit mask of the vector fields that the point has. It returns a StatusOr<bool>, which
+  // is false if it has stored only vectors that the server has derived.
   template <typename Alter>
   Status ChangeVectors(LogIndex index, std::span<const size_t> point_positions,
                        const FilterRef& condition, const Alter& alter, Result* result);
@@ -198,6 +199,14 @@ class WriteStage {
   // `field_number` is the position of the vector field in the shard's schema.
   void PutVector(const StagedPoint& point, size_t field_number, const NamedVector& vector);
   void DeleteVector(const StagedPoint& point, size_t field_number);
+  // Also removes the vector from `header` and from the point's vectors, which must be loaded.
+  void RemoveVector(StagedPoint& point, size_t field_number, RecordHeader* header);
+  // These two keep the invariant of model/derived_vectors.h. The first is for the vectors that a
+  // write brings, and the second for those that a point has when its payload changes. If the second
+  // exceeds the scan budget, it sets `rejection` and returns it.
+  Status PlaceVectors(std::string_view payload, std::vector<NamedVector>* vectors) const;
+  Status RemoveOutdatedVectors(StagedPoint& point, std::string_view old_payload,
+                               std::string_view payload, RecordHeader* header, Status* rejection);
   // `payload` must not point into the batch. The time defaults to that of the write.
   void Put(StagedPoint& point, RecordHeader header, std::string_view payload,
            uint32_t written_at_s = 0);
@@ -206,6 +215,7 @@ class WriteStage {
   void SubtractFromState(const StagedPoint& point);
 
   const Store& store_;
+  const bool has_derived_fields_;
 
   StoreState state_;
   std::vector<StateHash> recorded_hashes_;

@@ -149,7 +149,8 @@ class StoreSalvager {
       vectors.push_back(*std::move(vector));
       batch_.Put(Store::kVectors, vector_key, *bytes);
     }
-    if (live.vector_mask == header.vector_mask) return HashVectors(vectors) == header.vectors_hash;
+    if (live.vector_mask == header.vector_mask)
+      return HashVectors(to_.schema(), vectors) == header.vectors_hash;
     // The hash includes a vector whose field was removed, so it cannot be checked.
     result_.may_be_outdated = true;
     return true;

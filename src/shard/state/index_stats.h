@@ -7,7 +7,7 @@ namespace vectron::shard {
 
 // Returns the memory that the indexes take, or will once the serving ones are complete.
 uint64_t IndexBytesOf(const ShardState& state);
-// Returns all but the rates and `ivf_fields`.
+// Returns all but the rates and what depends on the names of the fields.
 ShardStats StatsOf(const ShardState& state);
 // See ShardUsage::is_warm.
 bool HasAllDeclaredIndexes(const ShardState& state);

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <xxhash.h>
 
+#include <algorithm>
 #include <bit>
 #include <cstring>
 
@@ -38,11 +39,23 @@ std::string_view VectorBytes(const NamedVector& vector, std::string* scratch) {
   return *scratch;
 }
 
+constexpr uint8_t kHasTextHashBit = 0x80;
+
+// These take a stored vector that is neither sparse nor empty.
+uint8_t TypeByteOf(std::string_view bytes) {
+  return static_cast<uint8_t>(static_cast<uint8_t>(bytes.front()) & ~kHasTextHashBit);
+}
+bool HasTextHash(std::string_view bytes) {
+  return (static_cast<uint8_t>(bytes.front()) & kHasTextHashBit) != 0;
+}
+
 // Returns the number of components in a stored vector that is not sparse, or 0 if it is malformed.
 size_t ComponentCount(std::string_view bytes) {
-  if (bytes.empty() || !index::IsDatatype(static_cast<uint8_t>(bytes.front()))) return 0;
-  const size_t component_bytes = index::ComponentBytes(static_cast<Datatype>(bytes.front()));
-  return (bytes.size() - 1) % component_bytes == 0 ? (bytes.size() - 1) / component_bytes : 0;
+  if (bytes.empty() || !index::IsDatatype(TypeByteOf(bytes))) return 0;
+  const size_t component_bytes = index::ComponentBytes(static_cast<Datatype>(TypeByteOf(bytes)));
+  const size_t other_bytes = 1 + (HasTextHash(bytes) ? sizeof(uint64_t) : 0);
+  const size_t size = bytes.size() - std::min(bytes.size(), other_bytes);
+  return size % component_bytes == 0 ? size / component_bytes : 0;
 }
 
 }  // namespace
@@ -98,19 +111,20 @@ FilterInput FilterInputOf(const PointId& id, const RecordView& record, const Sch
   return input;
 }
 
-uint64_t HashVectors(std::span<const NamedVector> vectors) {
+uint64_t HashVectors(const Schema& schema, std::span<const NamedVector> vectors) {
   uint64_t hash = 0;
   std::string scratch;
   for (const NamedVector& vector : vectors) {
     const std::string_view bytes = VectorBytes(vector, &scratch);
-    hash += XXH3_64bits_withSeed(bytes.data(), bytes.size(),
-                                 XXH3_64bits(vector.name.data(), vector.name.size()));
+    const std::string_view name = schema.FirstNameOf(vector.name);
+    hash += XXH3_64bits_withSeed(bytes.data(), bytes.size(), XXH3_64bits(name.data(), name.size()));
   }
   return hash;
 }
 
-void DescribeVectors(std::span<const NamedVector> vectors, RecordHeader* header) {
-  header->vectors_hash = HashVectors(vectors);
+void DescribeVectors(const Schema& schema, std::span<const NamedVector> vectors,
+                     RecordHeader* header) {
+  header->vectors_hash = HashVectors(schema, vectors);
   header->vector_bytes = 0;
   for (const NamedVector& vector : vectors)
     header->vector_bytes += static_cast<uint32_t>(ContentBytes(vector));
@@ -131,12 +145,16 @@ std::string_view EncodeVector(const VectorConfig& config, const NamedVector& vec
   scratch->resize(1 + vector.values.size() * index::ComponentBytes(type));
   scratch->front() = static_cast<char>(type);
   index::EncodeComponents(type, vector.values, scratch->data() + 1);
+  if (vector.text_hash != 0) {
+    scratch->front() = static_cast<char>(static_cast<uint8_t>(type) | kHasTextHashBit);
+    scratch->append(reinterpret_cast<const char*>(&vector.text_hash), sizeof(uint64_t));
+  }
   return *scratch;
 }
 
 bool DecodeValues(std::string_view bytes, std::span<float> values) {
   if (values.empty() || ComponentCount(bytes) != values.size()) return false;
-  index::DecodeComponents(static_cast<Datatype>(bytes.front()), bytes.data() + 1, values);
+  index::DecodeComponents(static_cast<Datatype>(TypeByteOf(bytes)), bytes.data() + 1, values);
   return true;
 }
 
@@ -147,7 +165,11 @@ StatusOr<NamedVector> DecodeVector(const VectorConfig& config, std::string_view 
       vector.vector_count = static_cast<uint32_t>(ComponentCount(bytes) / config.dimension);
     }
     vector.values.resize(size_t{config.dimension} * (config.is_multi() ? vector.vector_count : 1));
-    if (DecodeValues(bytes, vector.values)) return vector;
+    if (DecodeValues(bytes, vector.values)) {
+      if (HasTextHash(bytes))
+        std::memcpy(&vector.text_hash, &bytes[bytes.size() - sizeof(uint64_t)], sizeof(uint64_t));
+      return vector;
+    }
     return Corruption(fmt::format("a stored vector of {} bytes does not match the dimension {}",
                                   bytes.size(), config.dimension));
   }

@@ -55,17 +55,18 @@ StatusOr<RecordView> DecodeRecord(std::string_view record);
 // Adapts a stored point for filter evaluation. All arguments must outlive the result.
 FilterInput FilterInputOf(const PointId& id, const RecordView& record, const Schema& schema);
 
-// Hashes the names and values of the vectors, independently of their order.
-uint64_t HashVectors(std::span<const NamedVector> vectors);
+// Hashes the first names (Schema::FirstNameOf) and the values of the vectors, in any order.
+uint64_t HashVectors(const Schema& schema, std::span<const NamedVector> vectors);
 // Sets the header's `vectors_hash` and `vector_bytes`.
-void DescribeVectors(std::span<const NamedVector> vectors, RecordHeader* header);
+void DescribeVectors(const Schema& schema, std::span<const NamedVector> vectors,
+                     RecordHeader* header);
 
 std::string VectorKey(size_t field_number, std::string_view point_key);
 
 // Returns the stored form of a vector, which points into `vector` or `scratch`. For a sparse
 // vector, that is its indices followed by its values. For any other, it is one byte with the
 // narrowest Datatype that loses nothing (index/common/components.h), followed by the components in
-// that type.
+// that type. If the vector has a text hash, that follows, and the first byte has its top bit set.
 std::string_view EncodeVector(const VectorConfig& config, const NamedVector& vector,
                               std::string* scratch);
 // Returns CORRUPTION if `bytes` does not match `config`.

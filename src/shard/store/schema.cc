@@ -6,6 +6,8 @@
 #include <cmath>
 #include <functional>
 
+#include "model/derived_vectors.h"
+
 namespace vectron::shard {
 namespace {
 
@@ -57,6 +59,26 @@ uint16_t Schema::LiveMask(uint16_t mask, uint64_t version) const {
   return mask;
 }
 
+bool Schema::HasSameFieldAt(const Schema& next, size_t field_number) const {
+  if (field_number >= size() || field_number >= next.size()) return false;
+  FieldNumberState state = next.field_state(field_number);
+  VectorConfig field = next.vector(field_number);
+  state.first_name = field_state(field_number).first_name;
+  if (field.is_derived()) {
+    field.name = vector(field_number).name;
+    field.source = vector(field_number).source;
+  }
+  return state == field_state(field_number) && IsSameVectorSpace(vector(field_number), field);
+}
+
+std::string_view Schema::FirstNameOf(std::string_view name) const {
+  for (size_t field_number = 0; field_number < field_states_.size(); ++field_number) {
+    const std::optional<std::string>& first_name = field_states_[field_number].first_name;
+    if (first_name.has_value() && vectors_[field_number].name == name) return *first_name;
+  }
+  return name;
+}
+
 std::optional<size_t> Schema::Find(std::string_view name) const {
   for (size_t field_number = 0; field_number < vectors_.size(); ++field_number) {
     if (vectors_[field_number].name == name && !field_state(field_number).is_vacant)
@@ -80,6 +102,11 @@ StatusOr<size_t> Schema::Require(std::string_view name) const {
 Status Schema::Check(const Point& point) const {
   for (size_t i = 0; i < point.vectors.size(); ++i) {
     const NamedVector& vector = point.vectors[i];
+    if (IsDerivedVector(vector)) {
+      const VectorConfig any{.dimension = static_cast<uint32_t>(vector.values.size())};
+      VECTRON_RETURN_IF_ERROR(CheckVector(any, vector));
+      continue;
+    }
     VECTRON_ASSIGN_OR_RETURN(const size_t field_number, Require(vector.name));
     VECTRON_RETURN_IF_ERROR(CheckVector(vectors_[field_number], vector));
     for (size_t j = 0; j < i; ++j) {

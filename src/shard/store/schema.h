@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -21,6 +22,8 @@ struct FieldNumberState {
   // bit per field number) has the field's bit set.
   uint64_t changed_at_index = 0;
   bool is_vacant = false;  // No field has this number. Its VectorConfig is only a placeholder.
+  // Set if the field has been renamed. The hashes in the records are of this name.
+  std::optional<std::string> first_name = {};
 
   bool operator==(const FieldNumberState&) const = default;
 };
@@ -37,16 +40,16 @@ class Schema {
       : vectors_(std::move(vectors)), field_states_(std::move(field_states)) {}
 
   size_t size() const { return vectors_.size(); }
+  const std::vector<VectorConfig>& vectors() const { return vectors_; }
   const VectorConfig& vector(size_t field_number) const { return vectors_[field_number]; }
   FieldNumberState field_state(size_t field_number) const {
     return field_states_.empty() ? FieldNumberState{} : field_states_[field_number];
   }
   // Returns true if `field_number` refers to the same vector field in this schema and in `next`.
-  bool HasSameFieldAt(const Schema& next, size_t field_number) const {
-    return field_number < size() && field_number < next.size() &&
-           field_state(field_number) == next.field_state(field_number) &&
-           IsSameVectorSpace(vector(field_number), next.vector(field_number));
-  }
+  // It may have another name there, or have become derived.
+  bool HasSameFieldAt(const Schema& next, size_t field_number) const;
+  // Returns the name that the field called `name` had when it was added.
+  std::string_view FirstNameOf(std::string_view name) const;
   // Returns `mask`, the vector mask of a record written at log index `version`, without the bits of
   // the fields that were removed after that index.
   uint16_t LiveMask(uint16_t mask, uint64_t version) const;

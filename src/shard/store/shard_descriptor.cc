@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "model/derived_vectors.h"
 #include "model/map_version.h"
 #include "model/vector_config_codec.h"
 #include "vectron/internal/shard.pb.h"
@@ -33,18 +34,50 @@ VectorConfig VacantConfig() {
   return {.name = "/", .metric = Metric::kDot, .kind = VectorKind::kSparse};
 }
 
+// Gives each field that continues as a derived field of `desired` the name and the source that it
+// has there. A field whose name another one takes is removed as of `index`. Returns whether
+// anything has changed.
+bool ContinueAsDerivedFields(const std::vector<VectorConfig>& desired, uint64_t applied_version,
+                             uint64_t index, std::vector<VectorConfig>* vectors,
+                             std::vector<FieldNumberState>* states) {
+  if (!HasDerivedFields(desired)) return false;
+  const std::vector<VectorConfig> before = *vectors;
+  for (const VectorConfig& field : desired) {
+    const VectorConfig* const old = field.is_derived() ? FindPredecessor(before, field) : nullptr;
+    if (old == nullptr || IsSameVectorSpace(*old, field)) continue;
+    const bool is_recreated =
+        field.added_version > applied_version && field.added_version != old->added_version;
+    if (is_recreated) continue;
+    const auto number = static_cast<size_t>(old - before.data());
+    if (old->name != field.name) {
+      const auto other = static_cast<size_t>(FindVectorField(before, field.name) - before.data());
+      const VectorConfig* const swapped = FindVectorField(desired, old->name);
+      if (swapped == nullptr || FindPredecessor(before, *swapped) != &before[other]) {
+        (*vectors)[other] = VacantConfig();
+        (*states)[other] = {index, true};
+      }
+      (*states)[number].first_name = (*states)[number].first_name.value_or(old->name);
+    }
+    (*vectors)[number].name = field.name;
+    (*vectors)[number].model = field.model;
+    (*vectors)[number].source = field.source;
+  }
+  return *vectors != before;
+}
+
 }  // namespace
 
 void EncodeDescriptor(const ShardDescriptor& descriptor, pb::ShardDescriptor* out) {
   for (const VectorConfig& config : descriptor.vectors) {
     pb::VectorField* const vector = out->add_vectors();
     EncodeVectorConfig(config, vector);
-    vector->clear_model();
+    if (!config.is_derived()) vector->clear_model();
   }
   for (const FieldNumberState& field_state : descriptor.field_states) {
     auto* encoded = out->add_slots();
     encoded->set_since(field_state.changed_at_index);
     encoded->set_is_vacant(field_state.is_vacant);
+    if (field_state.first_name.has_value()) encoded->set_first_name(*field_state.first_name);
   }
   out->set_first(descriptor.range.first);
   out->set_last(descriptor.range.last);
@@ -73,6 +106,7 @@ StatusOr<ShardDescriptor> DecodeDescriptor(const pb::ShardDescriptor& message) {
   descriptor.version = message.version();
   for (const auto& slot : message.slots()) {
     descriptor.field_states.push_back({slot.since(), slot.is_vacant()});
+    if (slot.has_first_name()) descriptor.field_states.back().first_name = slot.first_name();
   }
   std::vector<VectorConfig> live = descriptor.vectors;
   if (!descriptor.field_states.empty()) {
@@ -131,7 +165,8 @@ ShardDescriptor WithDesiredVectorFields(ShardDescriptor current,
   std::vector<VectorConfig>& vectors = current.vectors;
   std::vector<FieldNumberState> field_states = current.field_states;
   field_states.resize(vectors.size());
-  bool has_changed = false;
+  bool has_changed =
+      ContinueAsDerivedFields(desired, applied_version, index, &vectors, &field_states);
   for (size_t field_number = 0; field_number < vectors.size(); ++field_number) {
     if (field_states[field_number].is_vacant ||
         field_states[field_number].changed_at_index == index) {

@@ -9,6 +9,7 @@
 #include "base/budget.h"
 #include "base/check.h"
 #include "base/logging.h"
+#include "model/derived_vectors.h"
 #include "model/select.h"
 #include "shard/store/id_set_store.h"
 #include "storage/damaged_database.h"
@@ -398,6 +399,10 @@ StatusOr<Record> Store::MakeRecord(PointId id, std::string_view key, std::string
   if (select.vectors) {
     VECTRON_ASSIGN_OR_RETURN(new_record.vectors,
                              ReadVectors(key, view->header, select.vector_names, snapshot));
+    if (select.vector_names.empty()) {
+      std::erase_if(new_record.vectors,
+                    [](const NamedVector& vector) { return IsAlternateName(vector.name); });
+    }
   }
   return new_record;
 }
@@ -420,7 +425,7 @@ StatusOr<Store::HashCheck> Store::CheckHash(const storage::Snapshot* snapshot,
     // Recompute the hash of the point's vectors, unless one of them belonged to a vector field that
     // has been removed. That vector no longer exists, so the stored hash is used as is.
     if (LiveHeader(header, schema_).vector_mask == header.vector_mask) {
-      header.vectors_hash = HashVectors(vectors);
+      header.vectors_hash = HashVectors(schema_, vectors);
     }
     const EncodedRecordHeader encoded = EncodeRecordHeader(header);
     record.assign(encoded.data(), encoded.size());

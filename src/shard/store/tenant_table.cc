@@ -60,7 +60,7 @@ StatusOr<uint32_t> ReadExactVectorBytes(const Store& store, std::string_view key
   for (size_t field_number = 0; field_number < schema.size(); ++field_number) {
     if (!live.Has(field_number) || HasFixedSize(schema.vector(field_number))) continue;
     VECTRON_ASSIGN_OR_RETURN(const auto vectors, store.ReadVectors(key, live, {}, snapshot));
-    DescribeVectors(vectors, &live);
+    DescribeVectors(store.schema(), vectors, &live);
     break;
   }
   return ExactVectorBytes(schema, live);

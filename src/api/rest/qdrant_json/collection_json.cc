@@ -9,33 +9,18 @@
 #include <vector>
 
 #include "api/rest/qdrant_json/declared_settings.h"
+#include "api/rest/qdrant_json/derived_json.h"
 #include "api/rest/qdrant_json/fields.h"
 #include "api/rest/qdrant_json/json_reader.h"
 #include "api/rest/qdrant_json/message_json.h"
 #include "api/rest/qdrant_json/payload_index_json.h"
 #include "api/rest/qdrant_json/settings_json.h"
 #include "base/string_map.h"
+#include "model/derived_vectors.h"
 #include "model/payload/json_writer.h"
 
 namespace vectron::api::rest {
 namespace {
-
-Status ReadDistance(JsonReader* json, Metric* metric) {
-  std::string name;
-  VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
-  if (name == "Cosine") {
-    *metric = Metric::kCosine;
-  } else if (name == "Dot") {
-    *metric = Metric::kDot;
-  } else if (name == "Euclid") {
-    *metric = Metric::kL2;
-  } else if (name == "Manhattan") {
-    *metric = Metric::kManhattan;
-  } else {
-    return json->Error("expected Cosine, Dot, Euclid or Manhattan");
-  }
-  return OkStatus();
-}
 
 // Indexed by Datatype.
 constexpr std::string_view kDatatypeNames[] = {"float32", "float16", "uint8"};
@@ -89,12 +74,16 @@ class VectorSettingsParser {
     }
     if (key == "model")
       return json->TryReadNull() ? OkStatus() : json->ReadString(&vector_->config.model);
+    if (SourceParser::Reads(key)) return source_.Read(json, key);
     if (key == "datatype") return ReadDatatype(json, vector_);
     if (key == "multivector_config") return ReadComparator(json, &vector_->config);
     return ReadDenseFieldSetting(json, key, &vector_->declared);
   }
 
   Status Finish(JsonReader* json) {
+    VECTRON_ASSIGN_OR_RETURN(vector_->config.source, source_.Finish());
+    if (vector_->config.is_derived() && vector_->config.model.empty())
+      return json->Error("a 'source' needs a 'model'");
     if (!vector_->config.model.empty()) {
       // If the size is missing, the gateway asks the model.
       if (!has_distance_) vector_->config.metric = Metric::kCosine;
@@ -106,6 +95,7 @@ class VectorSettingsParser {
 
  private:
   VectorSettings* const vector_;
+  SourceParser source_;
   bool has_size_ = false;
   bool has_distance_ = false;
 };
@@ -274,7 +264,7 @@ void WriteParams(const cluster::CollectionInfo& info, const Declared& shown, Jso
   std::vector<VectorConfig> dense;
   std::vector<VectorConfig> sparse;
   for (const VectorConfig& vector : info.config.vectors) {
-    (vector.is_sparse() ? sparse : dense).push_back(vector);
+    if (!IsAlternateName(vector.name)) (vector.is_sparse() ? sparse : dense).push_back(vector);
   }
   json->Key("params").Begin('{').Key("vectors");
   if (dense.size() == 1 && dense[0].name.empty() && !shown.vectors_are_named()) {
@@ -301,7 +291,9 @@ void WriteParams(const cluster::CollectionInfo& info, const Declared& shown, Jso
 // The models are not in "params", because Qdrant's clients reject unknown settings of a vector
 // field.
 void WriteEmbeddingModels(const CollectionConfig& config, JsonWriter* json) {
-  const auto has_model = [](const VectorConfig& vector) { return !vector.model.empty(); };
+  const auto has_model = [](const VectorConfig& vector) {
+    return !vector.model.empty() && !IsAlternateName(vector.name);
+  };
   if (std::none_of(config.vectors.begin(), config.vectors.end(), has_model)) return;
   json->Key("embedding_models").Begin('{');
   for (const VectorConfig& vector : config.vectors) {
@@ -331,6 +323,23 @@ void WriteConfig(const cluster::CollectionInfo& info, JsonWriter* json) {
 }
 
 }  // namespace
+
+Status ReadDistance(JsonReader* json, Metric* metric) {
+  std::string name;
+  VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
+  if (name == "Cosine") {
+    *metric = Metric::kCosine;
+  } else if (name == "Dot") {
+    *metric = Metric::kDot;
+  } else if (name == "Euclid") {
+    *metric = Metric::kL2;
+  } else if (name == "Manhattan") {
+    *metric = Metric::kManhattan;
+  } else {
+    return json->Error("expected Cosine, Dot, Euclid or Manhattan");
+  }
+  return OkStatus();
+}
 
 StatusOr<cluster::CollectionSettings> ParseCreateCollection(std::string name,
                                                             std::string_view body) {
@@ -402,8 +411,8 @@ std::string WriteCollectionInfo(const gateway::CollectionInfoWithStats& report,
   const ShardStats& stats = report.stats;
   json.Begin('{').Key("status");
   if (report.failed_shards.empty()) {
-    json.Value(stats.unindexed_vector_count == 0 && stats.unindexed_payload_count == 0 ? "green"
-                                                                                       : "yellow");
+    const bool is_indexed = stats.unindexed_vector_count == 0 && stats.unindexed_payload_count == 0;
+    json.Value(is_indexed && !HasPendingVectors(report) ? "green" : "yellow");
     json.Key("optimizer_status").Value("ok");
   } else {
     const auto& [shard, status] = report.failed_shards.front();
@@ -418,7 +427,7 @@ std::string WriteCollectionInfo(const gateway::CollectionInfoWithStats& report,
   json.Key("segments_count").Value(report.info.shards.size());
   json.Key("vector_indexes").Begin('{');
   for (const VectorConfig& field : report.info.config.vectors) {
-    if (field.kind != VectorKind::kDense) continue;
+    if (field.kind != VectorKind::kDense || IsAlternateName(field.name)) continue;
     const auto count = static_cast<uint64_t>(
         std::count(stats.ivf_fields.begin(), stats.ivf_fields.end(), field.name));
     json.Key(field.name).Begin('{').Key("kind").Value(count > 0 ? "ivf" : "hnsw");
@@ -426,6 +435,7 @@ std::string WriteCollectionInfo(const gateway::CollectionInfoWithStats& report,
     json.Key("ivf_shards_count").Value(count).End('}');
   }
   json.End('}');
+  WriteDerivedVectors(report, &json);
   WriteConfig(report.info, &json);
   json.Key("payload_schema").Begin('{');
   for (const auto& [field, index] : report.info.payload_schema) {

@@ -6,12 +6,16 @@
 #include <string>
 #include <string_view>
 
+#include "api/rest/qdrant_json/json_reader.h"
 #include "base/error.h"
 #include "gateway/gateway.h"
 #include "model/collection.h"
 #include "model/settings.h"
 
 namespace vectron::api::rest {
+
+// Reads "Cosine", "Dot", "Euclid" or "Manhattan".
+Status ReadDistance(JsonReader* json, Metric* metric);
 
 // Parses the body of PUT /collections/{name}. Vectron does not implement every Qdrant setting. An
 // unimplemented setting is rejected if it would change the collection's behavior. If it would only

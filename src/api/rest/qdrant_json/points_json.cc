@@ -4,9 +4,7 @@
 
 namespace vectron::api::rest {
 
-namespace {
-
-Status ReadOffset(JsonReader* json, std::optional<PointId>* from) {
+Status ReadScrollOffset(JsonReader* json, std::optional<PointId>* from) {
   if (json->TryReadNull()) return OkStatus();
   if (json->Peek() != JsonReader::Kind::kString) return ReadPointId(json, &from->emplace());
   std::string text;
@@ -18,8 +16,6 @@ Status ReadOffset(JsonReader* json, std::optional<PointId>* from) {
   *from = *id;
   return OkStatus();
 }
-
-}  // namespace
 
 StatusOr<RetrieveRequest> ParseRetrieve(std::string_view body) {
   RetrieveRequest request;
@@ -45,7 +41,7 @@ StatusOr<ScrollRequestBody> ParseScroll(std::string_view body) {
   ScrollRequestBody request;
   VECTRON_RETURN_IF_ERROR(
       ParseJsonObjectBody(body, [&](JsonReader* json, std::string_view key) -> Status {
-        if (key == "offset") return ReadOffset(json, &request.query.from);
+        if (key == "offset") return ReadScrollOffset(json, &request.query.from);
         if (key == "limit") return ReadUint32(json, 1, UINT32_MAX, &request.query.limit);
         if (key == "filter") return ReadFilter(json, &request.query.filter);
         if (key == "order_by") {

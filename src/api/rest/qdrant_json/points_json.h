@@ -20,6 +20,9 @@ struct RetrieveRequest {
 };
 StatusOr<RetrieveRequest> ParseRetrieve(std::string_view body);
 
+// Reads the start of a page: a point id, a cursor (EncodeCursor) or null.
+Status ReadScrollOffset(JsonReader* json, std::optional<PointId>* from);
+
 struct ScrollRequestBody {
   ScrollQuery query;
   PayloadSelector payload = PayloadSelector::All();

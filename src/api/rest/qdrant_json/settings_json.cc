@@ -116,6 +116,7 @@ Status ReadMember(JsonReader* json, std::string_view key, SettingsPatch* patch) 
     return ReadFieldPatches(json, patch, [&](const std::string& name, Declared::Field* field) {
       if (json->TryReadNull()) return OkStatus();
       return json->ReadObject([&](std::string_view member) {
+        if (SourceParser::Reads(member)) return patch->sources[name].Read(json, member);
         if (member != "model") return ReadDenseFieldSetting(json, member, field);
         return json->TryReadNull() ? OkStatus() : json->ReadString(&patch->models[name]);
       });
@@ -150,6 +151,25 @@ Status CheckExpiryPatch(const model::Expiry& patch, const model::Expiry& current
       fmt::format("this would leave a part of the expiry rule, which deletes points: {}; to "
                   "change the rule, set both ttl_seconds and field",
                   kHowToDisable));
+}
+
+// Declares which model and which texts the field's vectors come from. It computes none of them
+// again.
+Status ApplyModelPatch(const SettingsPatch& patch, VectorConfig* field) {
+  const VectorConfig before = *field;
+  if (patch.models.contains(field->name)) field->model = patch.models.at(field->name);
+  if (patch.sources.contains(field->name)) {
+    VECTRON_ASSIGN_OR_RETURN(TextSource source, patch.sources.at(field->name).Finish());
+    if (!source.empty()) field->source = std::move(source);
+  }
+  if (!field->is_derived()) return OkStatus();
+  if (IsSameModel(before.model, field->model)) field->model = before.model;
+  const bool keeps_model = before.model.empty() || before.model == field->model;
+  if (keeps_model && (!before.is_derived() || before.source == field->source)) return OkStatus();
+  return InvalidArgument(
+      fmt::format("another model or source needs new vectors in the field '{}'; to compute them, "
+                  "use POST /collections/NAME/model",
+                  field->name));
 }
 
 }  // namespace
@@ -280,7 +300,7 @@ Status ApplySettingsPatch(const SettingsPatch& patch, cluster::CollectionSetting
   DeclareSettingsInEffect(settings);
   ApplyDeclaredSettings(patch.declared, settings);
   for (VectorConfig& vector : config->vectors) {
-    if (patch.models.contains(vector.name)) vector.model = patch.models.at(vector.name);
+    VECTRON_RETURN_IF_ERROR(ApplyModelPatch(patch, &vector));
     const auto change = patch.idf_weighting.find(vector.name);
     if (change == patch.idf_weighting.end()) continue;
     vector.idf_weighting = change->second.value_or(vector.idf_weighting);

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "api/rest/qdrant_json/declared_settings.h"
+#include "api/rest/qdrant_json/derived_json.h"
 #include "api/rest/qdrant_json/json_reader.h"
 #include "base/error.h"
 #include "cluster/placement_api.h"
@@ -20,7 +21,8 @@ namespace vectron::api::rest {
 struct SettingsPatch {
   Declared declared;  // Has an entry for every vector field that the body names.
   std::map<std::string, std::optional<bool>> idf_weighting;  // For each sparse field among them.
-  std::map<std::string, std::string> models;  // By dense field. Empty removes the field's model.
+  std::map<std::string, std::string> models;    // By dense field. Empty removes the field's model.
+  std::map<std::string, SourceParser> sources;  // By dense field.
   std::optional<uint32_t> replication_factor;
   std::optional<uint32_t> read_replica_count;
   std::optional<std::string> read_replica_label;

@@ -9,6 +9,7 @@
 #include <tuple>
 #include <utility>
 
+#include "api/rest/qdrant_json/fields.h"
 #include "gateway/decode_budget.h"
 #include "model/collection.h"
 
@@ -58,6 +59,21 @@ bool IsDocumentMember(JsonReader* json, std::string_view key) {
   return !is_vector;
 }
 
+Status ReadEmbeddingOptions(std::string_view options, TextRole role, TextInput* input) {
+  JsonReader json(options);
+  const Status status = json.ReadObject([&](std::string_view key) -> Status {
+    if (key != "same_as" || role != TextRole::kDocument) return json.UnknownField(key);
+    PointId id;
+    const Status read = ReadPointId(&json, &id);
+    input->same_as = id.Key();
+    return read;
+  });
+  if (status.ok() || !input->same_as.empty()) return status;
+  return MakeError(Reason::kUnsupported,
+                   "only the model qdrant/bm25 takes options other than 'same_as'; other embedding "
+                   "models are configured on the server");
+}
+
 }  // namespace
 
 Status ExplainBareText(JsonReader* json, Status status) {
@@ -87,11 +103,8 @@ StatusOr<NamedVector> DecodeDocument(TextInput input, std::string_view options, 
                        .indices = std::move(embedding.indices)};
   }
   if (!input.model.empty()) VECTRON_RETURN_IF_ERROR(ValidateModelName(input.model));
-  if (options != "null" && options.find_first_not_of("{} \t\r\n") != std::string_view::npos) {
-    return MakeError(Reason::kUnsupported,
-                     "only the model qdrant/bm25 takes options; other embedding models are "
-                     "configured on the server");
-  }
+  if (options != "null" && options.find_first_not_of("{} \t\r\n") != std::string_view::npos)
+    VECTRON_RETURN_IF_ERROR(ReadEmbeddingOptions(options, role, &input));
   // The gateway keeps several small objects for each text.
   constexpr size_t kBytesPerText = 256;
   VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(kBytesPerText));

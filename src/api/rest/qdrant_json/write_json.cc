@@ -49,7 +49,9 @@ size_t SizeHint(const std::vector<Point>& points) {
 // Whether to read the whole point or only its id and vectors.
 enum class PointParts { kAll, kVectors };
 
-Status ReadPoint(JsonReader* json, PointParts parts, size_t size_hint, Point* point) {
+// Sets `omits_vectors`, which is null for kVectors, if the point has no "vector".
+Status ReadPoint(JsonReader* json, PointParts parts, size_t size_hint, Point* point,
+                 bool* omits_vectors) {
   bool has_id = false;
   bool has_vector = false;
   std::string tenant;
@@ -72,14 +74,17 @@ Status ReadPoint(JsonReader* json, PointParts parts, size_t size_hint, Point* po
   }));
   if (!has_id) return json->Error("'id' is missing");
   if (!tenant.empty()) point->id = point->id.WithTenant(tenant);
-  return has_vector ? OkStatus() : json->Error("'vector' is missing");
+  if (!has_vector && parts == PointParts::kVectors) return json->Error("'vector' is missing");
+  if (!has_vector) *omits_vectors = true;
+  return OkStatus();
 }
 
-Status ReadPointList(JsonReader* json, PointParts parts, std::vector<Point>* points) {
+Status ReadPointList(JsonReader* json, PointParts parts, std::vector<Point>* points,
+                     bool* omits_vectors) {
   return json->ReadArray([&]() -> Status {
     VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedBytes(sizeof(Point)));
     Point& point = points->emplace_back();
-    return ReadPoint(json, parts, SizeHint(*points), &point);
+    return ReadPoint(json, parts, SizeHint(*points), &point, omits_vectors);
   });
 }
 
@@ -238,7 +243,7 @@ StatusOr<gateway::WriteRequest> ReadUpsert(JsonReader* json) {
     if (key == "points" || key == "batch") {
       if (has_points) return json->Error("'points' and 'batch' cannot be used together");
       has_points = true;
-      return key == "points" ? ReadPointList(json, PointParts::kAll, &op.points)
+      return key == "points" ? ReadPointList(json, PointParts::kAll, &op.points, &op.omits_vectors)
                              : ReadBatch(json, &op.points);
     }
     if (key == "shard_key") return ReadTenants(json, &tenants);
@@ -257,7 +262,7 @@ StatusOr<gateway::WriteRequest> ReadUpdateVectors(JsonReader* json) {
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     if (key == "points") {
       has_points = true;
-      return ReadPointList(json, PointParts::kVectors, &op.points);
+      return ReadPointList(json, PointParts::kVectors, &op.points, nullptr);
     }
     if (key == "shard_key") return ReadTenants(json, &tenants);
     return key == "update_filter" ? ReadFilter(json, &op.condition) : json->UnknownField(key);
