@@ -223,6 +223,12 @@ Status Session::RequireGlobalAccess(Access access) {
   return status;
 }
 
+Status Session::RequireAccess(Access access, const std::string& collection) {
+  Status status = CheckCollection(access, collection, collection);
+  RecordDenial(collection, status);
+  return status;
+}
+
 template <typename Method, typename T, typename... Args>
 void Session::Forward(Operation operation, Method method, std::string collection,
                       RequestOptions options, Callback<T> done, Args... args) {

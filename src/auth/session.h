@@ -61,6 +61,8 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   // Authorizes a cluster-wide operation that bypasses the gateway. Always fails for a tenant
   // credential. A denial is recorded in the audit log.
   Status RequireGlobalAccess(Access access);
+  // Likewise for one collection, which must be given by its own name and not by an alias.
+  Status RequireAccess(Access access, const std::string& collection);
   // Audits an administrative change that bypassed the gateway.
   void RecordChange(std::string_view subject, const Status& outcome);
   // Has the request's changes written to the server's log if there is no audit log. For requests

@@ -363,7 +363,8 @@ def test_key_that_is_bound_to_a_tenant_needs_no_option(make_server, run, notes):
     assert admin.count("docs").count == 6
 
 
-def test_chunks_from_release_1_0_are_taken_over(client, notes, provider):
+def test_chunks_from_release_1_0_are_taken_over(client, shared_server, notes, provider):
+    rest(shared_server, "PUT", "/collections/old", {"vectors": {"dense": {"model": "other"}}})
     index_folder(client, "old", write_files(notes.parent / "other", {"x.md": "X"}), model="other")
     points = []
     for path, text in [ORIGINAL[0], ("sea.md", (notes / "sea.md").read_text().strip())]:
@@ -484,6 +485,7 @@ def test_import_of_rows_stops_if_the_model_rejects_all_texts(tool, provider, tmp
     write_jsonl(tmp_path / "in.jsonl", [{"id": 1, "body": "Glaciers"}])
     arguments = ["import", "all_rejected", "in.jsonl", "--text", "body", "--model", "other"]
     tool.ok(*arguments)
+    write_jsonl(tmp_path / "in.jsonl", [{"id": 1, "body": "Lava"}])
     monkeypatch.setattr(provider, "poison", "a")
     monkeypatch.setattr(provider, "status", 400)
     assert "poisoned" in tool.fails(*arguments, "--append")

@@ -278,7 +278,6 @@ NOT_FOUND_WITHOUT_PERMISSIONS |= {"Collections/ListCollectionAliases", "Collecti
 NOT_FOUND_WITHOUT_PERMISSIONS |= {"Points/CreateVectorName", "Points/DeleteVectorName"}
 NOT_FOUND_WITHOUT_PERMISSIONS |= {"PUT ~/vectors/{vector_name}", "DELETE ~/vectors/{vector_name}"}
 NOT_FOUND_WITHOUT_PERMISSIONS |= {"PUT ~/tenants/{tenant}/limits"}
-NOT_FOUND_WITHOUT_PERMISSIONS |= {"POST ~/model/switch", "POST ~/model/cancel"}
 
 SPEC = json.loads((ROOT / "src/api/rest/openapi.json").read_text())
 OPERATIONS = {

@@ -425,9 +425,9 @@ def test_a_write_waits_for_a_rate_limit(node, provider, headers):
 
 
 def test_retries_pay_only_for_the_remaining_texts(node, provider):
-    """Each attempt gets three calls. The limit is met in both fields, and among equal texts."""
+    """Each attempt gets three calls. The limit is met in both fields."""
     collection = Collection(node, {"a": field("keyed"), "b": field("serial")})
-    texts = unique_texts(4) * 2
+    texts = unique_texts(8)
     rows = [{"id": i, "vector": {"a": {"text": t}, "b": {"text": t}}} for i, t in enumerate(texts)]
     statuses = []
     for _ in range(4):
@@ -533,7 +533,7 @@ def test_a_stalled_provider_delays_no_other_request(node, provider, pool):
 
     # The queue has no room for a large write, but has room for a query, which then overtakes the
     # rest of the stalled write.
-    status, message = Collection(node, field("serial", 8192)).upsert(*["x"] * 1024)
+    status, message = Collection(node, field("serial", 8192)).upsert(*unique_texts(1024))
     assert status == 429 and "too many texts are waiting" in message
     query = pool.submit(collection.query, "q", model="serial")
     wait_until(lambda: metric(node, "pending_requests", "serial") == 2)

@@ -102,7 +102,11 @@ def test_objects_in_a_pandas_column_are_stored_as_they_are(client):
 
 def test_texts_are_embedded_unless_they_have_a_vector(client, provider):
     notes = client.collection("c", model="fake")
-    first = notes.add([{"n": 1}, {"n": 2}], texts=["Volcanoes erupt", "Glaciers melt"])
+    first = notes.add(
+        [{"n": 1}, {"n": 2}],
+        texts=["Volcanoes erupt", "Glaciers melt"],
+        vectors=[embedding("Volcanoes erupt", "fake"), None],
+    )
     provider.embedded.clear()
     rows = [{"text": "Tides", "vector": [1, 0, 0, 0]}, {"text": "Rivers"}, {"text": None}]
     assert not set(client.collection("c").add(rows)) & set(first)
@@ -113,6 +117,17 @@ def test_texts_are_embedded_unless_they_have_a_vector(client, provider):
     for settings in ({"model": "other"}, {"distance": "Dot"}):
         with pytest.raises(vectron.TransferError, match="of c is"):
             client.collection("c", **settings).add(texts=["Wind"])
+
+
+def test_texts_without_vectors_make_a_derived_field(client):
+    notes = client.collection("c", model="fake")
+    first, _ = notes.add(texts=["Volcanoes erupt", "Glaciers melt"])
+    client.set_payload("c", {"text": "Tides"}, [first])
+    assert notes.search(embedding("Tides", "fake"), limit=1)[0].score == pytest.approx(1, abs=1e-3)
+    with pytest.raises(vectron.TransferError, match="leave it out"):
+        notes.add([{"text": "Rivers", "vector": [1, 0, 0, 0]}])
+    with pytest.raises(ValueError, match="derives no vector from the field 'title'"):
+        notes.add([{"title": "Rivers"}], texts="title")
 
 
 def test_a_column_of_texts_is_found_by_keyword_without_a_model(client):

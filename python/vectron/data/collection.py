@@ -72,11 +72,13 @@ def _create_over_rest(rest, name, rest_config, config):
     set_later = ("params", "strict_mode_config", "metadata", "embedding_models", *_POLICIES)
     body = {key: value for key, value in rest_config.items() if key not in set_later}
     body["optimizers_config"] = body.pop("optimizer_config", None)
+    if models := rest_config.get("embedding_models"):
+        fields = text.dense_fields({"config": rest_config})
+        named = {key: each | {"model": models.get(key)} for key, each in fields.items()}
+        params["vectors"] = named if fields is params["vectors"] else named[""]
     rest.create_collection(name, without_nulls(body | params))
-    models = {key: {"model": each} for key, each in rest_config.get("embedding_models", {}).items()}
-    for key, value in (("params", update_only), ("vectors", models)):
-        if value:
-            rest.call("PATCH", collection_path(name), {key: value})
+    if update_only:
+        rest.call("PATCH", collection_path(name), {"params": update_only})
 
 
 def _encode_id(qualified_id):

@@ -187,7 +187,17 @@ class FileSource(Source):
 
     @property
     def expects_vectors(self):
-        return bool(self.mapping.text is None or self.mapping.vectors or self.mapping.text_models)
+        return bool(
+            self.mapping.text is None
+            or self.mapping.vectors
+            or self.mapping.model
+            or self.mapping.has_bm25
+        )
+
+    def gives_vector(self, point):
+        if point.vectors or not (self.mapping.is_derived and self.mapping.model):
+            return bool(point.vectors)
+        return bool((json.loads(point.payload or "{}").get(self.mapping.text) or "").strip())
 
     def fit_text(self, name, info):
         """Adapts the text column to the existing collection `name`, or raises TransferError.

@@ -120,11 +120,7 @@ class Loader:
             )
         if state.replaced_count and not self._options.sync:
             print_status(f"warning: {state.replaced_count} rows replaced a point with the same id.")
-        if (
-            state.vectorless_count
-            and self._source.expects_vectors
-            and not collection.derived_fields
-        ):
+        if state.vectorless_count and self._source.expects_vectors:
             print_status(
                 f"warning: {state.vectorless_count} of {state.written_count} points have no "
                 f"vector, so no vector search finds them. The first is {state.first_vectorless}."
@@ -345,7 +341,7 @@ class Loader:
             state.first_unembedded += map(batch.locate, sorted(unembedded))
             del state.first_unembedded[_LISTED_ROWS_MAX:]
         for index, row in enumerate(batch.rows):
-            if type(row) is Point and not row.vectors and index not in reasons:
+            if type(row) is Point and not self._source.gives_vector(row) and index not in reasons:
                 state.vectorless_count += 1
                 state.first_vectorless = state.first_vectorless or batch.locate(index)
         state.position, state.cursor = batch.position + len(batch.rows), batch.cursor

@@ -48,6 +48,10 @@ class Source(abc.ABC):
         """Yields the batches that verification compares with the collection."""
         return self.batches(size)
 
+    def gives_vector(self, point):
+        """Whether the stored point will have a vector, unless a model rejects its text."""
+        return bool(point.vectors)
+
     def id_sets(self):
         """Yields (name, ids) for each id set, a named set of point ids stored in a collection.
 

@@ -41,19 +41,23 @@ std::string ChooseField(const CollectionConfig& config, const FieldName& name) {
   return names.size() == 1 ? names.front() : "";
 }
 
-// Calls step(field, settings) on the collection's settings, and responds with `result`.
-void ChangeModelSettings(
-    const CallPtr& call, Deadline deadline, FieldName name,
-    std::function<Status(const std::string&, cluster::CollectionSettings*)> step,
-    std::string result = "true") {
-  gateway::ChangeSettings(
-      call->session(), call->param(0),
-      [name = std::move(name), step = std::move(step)](cluster::CollectionSettings* settings) {
-        return step(ChooseField(settings->config, name), settings);
-      },
-      deadline, OnSuccess<uint64_t>(call, [call, result = std::move(result)](uint64_t) {
-        call->SendOk(result);
-      }));
+using ModelStep = std::function<Status(const std::string& field, cluster::CollectionSettings*)>;
+
+// Applies `step` to the collection's settings, and responds with `result`. It checks the caller's
+// access first, because the step may fail before anything else would.
+void ChangeModelSettings(const CallPtr& call, Deadline deadline, const FieldName& name,
+                         const ModelStep& step, const std::string& result = "true") {
+  const auto change = [=](const cluster::CollectionInfo& info) {
+    const Status allowed = call->session()->RequireAccess(Access::kManage, info.config.name);
+    if (!allowed.ok()) return call->SendError(allowed);
+    const auto modify = [=](cluster::CollectionSettings* settings) {
+      return step(ChooseField(settings->config, name), settings);
+    };
+    gateway::ChangeSettings(call->session(), info.config.name, modify, deadline,
+                            OnSuccess<uint64_t>(call, [=](uint64_t) { call->SendOk(result); }));
+  };
+  call->session()->FindCollection(call->param(0), {.deadline = deadline},
+                                  OnSuccess<cluster::CollectionInfo>(call, change));
 }
 
 struct ModelChangeBody {
@@ -108,13 +112,15 @@ void ChangeModel(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const ModelChangeBody body, ParseModelChange(call->request().body));
   const auto start = [call, body,
                       deadline = options.deadline](const gateway::CollectionInfoWithStats& report) {
+    const Status allowed = call->session()->RequireAccess(Access::kManage, report.info.config.name);
+    if (!allowed.ok()) return call->SendError(allowed);
     VECTRON_ASSIGN_OR_SEND(call, const uint64_t count, CountTextsToSend(report, body));
     std::string result = fmt::format(R"({{"texts_count":{}}})", count);
     if (body.is_dry_run) return call->SendOk(std::move(result));
     const auto step = [change = body.change](const std::string& name, auto* settings) {
       return gateway::StartModelChange(name, change, settings);
     };
-    ChangeModelSettings(call, deadline, body.name, step, std::move(result));
+    ChangeModelSettings(call, deadline, body.name, step, result);
   };
   call->session()->GetCollection(call->param(0), options.deadline,
                                  OnSuccess<gateway::CollectionInfoWithStats>(call, start));
@@ -134,7 +140,7 @@ void SwitchModel(const RestContext& context, const CallPtr& call) {
         return key == "model" ? json->ReadString(&model) : json->ReadBool(&accepts_loss);
       });
   if (!parsed.ok()) return call->SendError(parsed);
-  ChangeModelSettings(call, options.deadline, std::move(name),
+  ChangeModelSettings(call, options.deadline, name,
                       [model, accepts_loss](const std::string& field, auto* settings) {
                         return gateway::RequestSwitch(field, model, accepts_loss, settings);
                       });
@@ -149,7 +155,7 @@ void CancelModel(const RestContext& context, const CallPtr& call) {
         return key == "using" ? ReadFieldName(json, &name) : json->UnknownField(key);
       });
   if (!parsed.ok()) return call->SendError(parsed);
-  ChangeModelSettings(call, options.deadline, std::move(name), gateway::CancelModelChange);
+  ChangeModelSettings(call, options.deadline, name, gateway::CancelModelChange);
 }
 
 void SendFillResult(const CallPtr& call, const gateway::FillResult& result) {
