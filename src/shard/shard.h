@@ -72,6 +72,9 @@ class Shard : public consensus::StateMachine {
                                                const ShardEnvironment& environment);
   // Waits for background work but does not flush. See Close.
   ~Shard() override;
+  // Expires when the destructor has finished, after which nothing writes to the shard's directory.
+  // A weak pointer to the shard itself expires earlier, while background work may still run.
+  std::weak_ptr<const void> lifetime() const { return lifetime_; }
   // Makes all applied entries durable, and saves the indexes where that spares the next Open
   // noticeable work. Call after the last Apply.
   Status Close();
@@ -193,6 +196,7 @@ class Shard : public consensus::StateMachine {
   void UpdateHashQuantiles(ShardState& state);
   void StopBackgroundWork();
 
+  const std::shared_ptr<const void> lifetime_ = std::make_shared<char>();  // Destroyed last.
   const ShardOptions options_;
   const ShardEnvironment environment_;
   const std::unique_ptr<ShardLoader> loader_;

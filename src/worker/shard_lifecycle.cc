@@ -300,7 +300,7 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
 void ShardLifecycle::RemoveFromTable(const ReplicaKey& key) {
   const HostedShardPtr hosted = environment_.table->Find(key.shard);
   VECTRON_CHECK(hosted != nullptr && hosted->replica == key.replica);
-  removed_shards_[key] = hosted->shard;
+  removed_shards_[key] = hosted->shard->lifetime();
   environment_.table->Remove(key.shard);
 }
 

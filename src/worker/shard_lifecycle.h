@@ -248,8 +248,8 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   std::vector<cluster::Tombstone> tombstones_
       ABSL_GUARDED_BY(mutex_);  // This node's tombstones only.
   Entries entries_ ABSL_GUARDED_BY(mutex_);
-  // Shards that were removed from the table but may still be in use by requests.
-  std::map<ReplicaKey, std::weak_ptr<shard::Shard>> removed_shards_ ABSL_GUARDED_BY(mutex_);
+  // Shards that were removed from the table but may still be in use. See Shard::lifetime.
+  std::map<ReplicaKey, std::weak_ptr<const void>> removed_shards_ ABSL_GUARDED_BY(mutex_);
   Status disk_alarm_ ABSL_GUARDED_BY(mutex_);
   Duration disk_hold_off_ ABSL_GUARDED_BY(mutex_){};      // Of the latest alarm.
   TimePoint disk_probation_end_ ABSL_GUARDED_BY(mutex_);  // An alarm before this is a repeated one.
