@@ -17,6 +17,7 @@ vectron_library(vectron_gateway
     fallback_resolver.cc
     filtered_write.cc
     gateway.cc
+    guards.cc
     gateway_metrics.cc
     verify_or_compact_request.cc
     locate_points.cc

@@ -14,6 +14,7 @@
 #include "gateway/embedding/backfiller.h"
 #include "gateway/embedding/derived_write.h"
 #include "gateway/embedding/fill.h"
+#include "gateway/embedding/model_change.h"
 #include "gateway/embedding/text_embedding.h"
 #include "gateway/expiry_check.h"
 #include "gateway/fan_out.h"
@@ -585,7 +586,7 @@ class GatewayImpl final : public Gateway {
     std::string name = write.collection;
     auto run = [this,
                 write = std::move(write)](const StatusOr<CollectionInfoWithStats>& report) mutable {
-      if (report.ok()) write.set_stored(report->stats);
+      if (report.ok()) write.set_stored(WithoutAlternates(report->info.config, report->stats));
       RunOperation(&core_, std::move(write));
     };
     RunOperation(&core_, StatsOperation(std::move(name), FilterRef(), std::move(count_options),

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "base/task.h"
+#include "gateway/embedding/model_change.h"
 
 namespace vectron::gateway {
 namespace {
@@ -34,6 +35,7 @@ Task<uint64_t> SwapSettings(Gateway* gateway, std::string collection,
                                 co_await ReadSettings(gateway, collection, deadline));
     cluster::CollectionSettings to = from;
     VECTRON_CO_RETURN_IF_ERROR(modify(&to));
+    CopyChangesToAlternates(from, &to);
     // This is a compare-and-swap. It fails with STALE_EPOCH if the settings no longer equal `from`.
     const StatusOr<uint64_t> version = co_await AwaitCall<uint64_t>([&](auto done) {
       gateway->ChangeCluster(cluster::ChangeSettings{from, std::move(to), is_forced}, deadline,

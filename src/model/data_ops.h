@@ -436,7 +436,7 @@ struct ShardStats {
   std::vector<std::string> ivf_fields = {};
   // The part of `index_bytes` that the replica would save with the smallest kinds of index.
   uint64_t shrinkable_index_bytes = 0;
-  // In a sum, a field appears once for each shard.
+  // For the fields that are derived or have an alternate. In a sum, each appears once per shard.
   std::vector<DerivedCount> derived_counts = {};
   // Changes with the points, and is equal on all replicas. 0 without derived fields.
   uint64_t points_hash = 0;

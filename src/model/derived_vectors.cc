@@ -64,24 +64,33 @@ uint64_t HashDerivedFields(const std::vector<VectorConfig>& fields) {
   return sum;
 }
 
+const VectorConfig* FindCounterpart(const std::vector<VectorConfig>& fields,
+                                    std::string_view name) {
+  return FindVectorField(
+      fields, IsAlternateName(name) ? std::string(MainNameOf(name)) : AlternateNameOf(name));
+}
+
+const VectorConfig* FindTwin(const std::vector<VectorConfig>& fields, const VectorConfig& field) {
+  const VectorConfig* const other = FindCounterpart(fields, field.name);
+  const bool is_twin = other != nullptr && IsSameModel(other->model, field.model) &&
+                       other->dimension == field.dimension;
+  return is_twin ? other : nullptr;
+}
+
 const VectorConfig* FindPredecessor(const std::vector<VectorConfig>& before,
                                     const VectorConfig& field) {
   const VectorConfig* const same_name = FindVectorField(before, field.name);
+  if (same_name == nullptr) return nullptr;
+  const VectorConfig* const other = FindCounterpart(before, field.name);
   VectorConfig changed = field;
-  if (same_name != nullptr) {
-    if (!same_name->is_derived()) changed.source = {};
-    // Otherwise a switch to an alternate with the same dimension would look like a new source.
-    const VectorConfig* const alternate = FindVectorField(before, AlternateNameOf(field.name));
-    const bool is_switch = alternate != nullptr && field.is_derived() && !same_name->is_derived();
-    if (!is_switch && IsSameVectorSpace(*same_name, changed)) return same_name;
-  }
+  if (!same_name->is_derived()) changed.source = {};
+  // Otherwise a switch to an alternate with the same dimension would look like a new source.
+  const bool is_switch = other != nullptr && field.is_derived() && !same_name->is_derived();
+  if (!is_switch && IsSameVectorSpace(*same_name, changed)) return same_name;
+  if (other == nullptr || !field.is_derived()) return nullptr;
   changed = field;
-  changed.name = IsAlternateName(field.name) ? std::string(MainNameOf(field.name))
-                                             : AlternateNameOf(field.name);
-  const VectorConfig* const other = FindVectorField(before, changed.name);
-  const bool has_swapped = same_name != nullptr && other != nullptr && field.is_derived() &&
-                           IsSameVectorSpace(*other, changed);
-  return has_swapped ? other : nullptr;
+  changed.name = other->name;
+  return IsSameVectorSpace(*other, changed) ? other : nullptr;
 }
 
 }  // namespace vectron

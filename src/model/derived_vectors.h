@@ -54,6 +54,11 @@ inline std::string_view MainNameOf(std::string_view name) {
   return name.substr(0, name.size() - (IsAlternateName(name) ? kAlternateSuffix.size() : 0));
 }
 
+// Returns the alternate of the field `name`, or the main field if `name` is an alternate, or null.
+const VectorConfig* FindCounterpart(const std::vector<VectorConfig>& fields, std::string_view name);
+// Returns the counterpart of `field` if it has the same vector for the same text, or null.
+const VectorConfig* FindTwin(const std::vector<VectorConfig>& fields, const VectorConfig& field);
+
 // Returns the field among `before` whose vectors `field` has after a change of the collection's
 // fields, or null if it starts empty. That is the field of the same name, which may have been given
 // a source since, or else the one with which it has swapped names.

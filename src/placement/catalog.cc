@@ -638,8 +638,16 @@ Status CheckOnlyMutableSettingsDiffer(const CollectionConfig& from, const Collec
   changed.vectors = to.vectors;
   bool is_changeable = changed == to;
   for (const VectorConfig& vector : to.vectors) {
-    is_changeable &= FindVectorField(from.vectors, vector.name) == nullptr ||
-                     FindPredecessor(from.vectors, vector) != nullptr;
+    const VectorConfig* const old = FindVectorField(from.vectors, vector.name);
+    if (old == nullptr) continue;
+    // The shards would take that for the switch to the alternate, and drop the field's vectors.
+    if (vector.is_derived() && !old->is_derived() &&
+        FindVectorField(to.vectors, AlternateNameOf(vector.name)) != nullptr) {
+      return InvalidArgument(fmt::format(
+          "vector field '{}' cannot get a 'source' while its model is changed; cancel that first",
+          vector.name));
+    }
+    is_changeable &= FindPredecessor(from.vectors, vector) != nullptr;
   }
   if (is_changeable) return OkStatus();
   return InvalidArgument(

@@ -13,6 +13,7 @@
 #include "base/coverage_mark.h"
 #include "base/logging.h"
 #include "base/retry_window.h"
+#include "model/derived_vectors.h"
 #include "model/resharding.h"
 #include "shard/read/shard_reader.h"
 #include "shard/recovery/snapshot.h"
@@ -527,10 +528,12 @@ ShardStats Shard::Stats() const {
   const ShardDescriptorPtr descriptor =
       now.state != nullptr ? now.state->view()->store->descriptor() : now.summary->descriptor;
   for (size_t i = 0; descriptor != nullptr && i < descriptor->vectors.size(); ++i) {
-    if (UsesIvf(descriptor->vectors[i])) stats.ivf_fields.push_back(descriptor->vectors[i].name);
-    if (!descriptor->vectors[i].is_derived()) continue;
+    const VectorConfig& field = descriptor->vectors[i];
+    if (UsesIvf(field)) stats.ivf_fields.push_back(field.name);
+    if (!field.is_derived() && FindCounterpart(descriptor->vectors, field.name) == nullptr)
+      continue;
     stats.derived_counts.push_back(
-        {descriptor->vectors[i].name, StoredPart(*loader_, &StoreState::totals).vector_counts[i]});
+        {field.name, StoredPart(*loader_, &StoreState::totals).vector_counts[i]});
     stats.points_hash = StoredPart(*loader_, &StoreState::hash).low;
   }
   stats.searches_per_second = searches_.per_second();

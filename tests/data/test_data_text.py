@@ -579,7 +579,19 @@ def test_sync_writes_only_changed_rows_and_deletes_missing_ones(tool, client, pr
 
     del rows[4:]
     assert "lacks 6 of the 10 points" in tool.fails(*command())
+    dry_run = tool.run(*command("--allow-mass-delete", "--dry-run"))
+    assert "would delete 6 points" in dry_run.stderr
     assert tool.ok(*command("--allow-mass-delete"))["deleted"] == 6
+
+
+def test_sync_numbers_rows_without_ids_and_starts_again_after_a_failure(tool, tmp_path):
+    def command(*prices):
+        write_jsonl(tmp_path / "rows.jsonl", [{"v": [1, price]} for price in prices])
+        return "import", "numbered", "rows.jsonl", "--vector", "v", "--sync", "--batch-size", 1
+
+    tool.ok(*command(1, 2, 3))
+    tool.fails(*command(1, 5, "three"))
+    assert tool.ok(*command(1, 5, 4))["written"] in (1, 2)
 
 
 def test_model_command_changes_a_folder_that_stays_in_step(tool, client, notes, provider):
@@ -593,12 +605,14 @@ def test_model_command_changes_a_folder_that_stays_in_step(tool, client, notes, 
     assert best(client, "changing", "dense", "volcanoes", "other")["path"] == "lava.txt"
 
 
-def test_an_export_keeps_derived_vectors_and_their_source(tool, client, notes, provider):
+def test_copies_keep_derived_vectors_and_their_source(tool, client, notes, provider, shared_server):
     index_folder(client, "exported", notes, model="org/topics", chunk_size=40)
     provider.inputs.clear()
     tool.ok("export", "exported", "copy")
     tool.ok("import", "imported", "copy")
     tool.ok("import", "imported", "copy", "--sync")
+    tool.ok("migrate", shared_server.http_url, "exported", "--rename", "migrated")
     assert provider.inputs == []
-    status = tool.ok("model", "imported")
-    assert (status["source"], status["embedded_count"]) == (["context", "text"], 3)
+    for copy in ("imported", "migrated"):
+        status = tool.ok("model", copy)
+        assert (status["source"], status["embedded_count"]) == (["context", "text"], 3)

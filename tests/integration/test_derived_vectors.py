@@ -333,12 +333,127 @@ def test_a_field_with_the_clients_vectors_can_be_adopted_or_replaced(create, nod
     replaced.await_model("a")
     assert replaced.vectors() == vectors_of("a", "x")
 
-    adopted.ok("PATCH", "", {"vectors": {"": {"model": "a", "source": "text"}}})
+    adoption = {"vectors": {"": {"model": "a", "source": "text"}}}
+    adopted.ok("POST", "/model", {"model": "a", "source": "text", "hold": True})
+    assert "cancel that first" in adopted.error("PATCH", "", adoption)
+    adopted.ok("POST", "/model/cancel", {})
+    adopted.ok("PATCH", "", adoption)
     adopted.upsert("x", "y")
     assert adopted.vectors() == [[1, 2, 3, 4], *vectors_of("a", "y")]
     adopted.ok("POST", "/points/payload", {"points": [0]} | NEW)
     assert adopted.vectors() == vectors_of("a", "new", "y")
     node.admin("verify")
+
+
+def test_a_clients_vector_that_arrives_during_the_last_pass_blocks_the_switch(create, provider):
+    collection = create({"size": 4, "distance": "Dot"})
+
+    def upsert(point_id, text, **members):
+        point = {"id": point_id, "vector": [1, 2, 3, 4], "payload": {"text": text}}
+        collection.ok("PUT", "/points", {"points": [point]}, **members)
+
+    collection.ok("POST", "/model", {"model": "a", "source": "text", "hold": True})
+    collection.await_alternate("held")
+    provider.refuse = lambda call: (401, {})
+    upsert(9, "stall")
+    provider.refuse = None
+    collection.ok("POST", "/model/switch", {})
+    calls_before = provider.seen["stall"]
+    wait_until(lambda: provider.seen["stall"] > calls_before)
+    upsert(0, "too long", warnings=["TEXTS_REJECTED"])
+    provider.resume.set()
+    collection.await_alternate("blocked")
+    assert collection.vectors() == [[1, 2, 3, 4]] * 2
+
+
+def test_a_new_distance_reuses_the_vectors_and_keeps_later_index_settings(create):
+    collection = create()
+    collection.upsert("x", "y")
+    collection.take_embedded()
+    collection.ok("POST", "/model", {"model": "a", "distance": "Euclid", "hold": True})
+    collection.ok("PATCH", "", {"vectors": {"": {"hnsw_config": {"m": 40}, "on_disk": True}}})
+    collection.ok("POST", "/model/switch", {})
+    wait_until(lambda: "alternate" not in collection.status())
+    field = collection.ok("GET", "")["config"]["params"]["vectors"]
+    assert (field["distance"], field["hnsw_config"]["m"], field["on_disk"]) == ("Euclid", 40, True)
+    assert collection.vectors() == vectors_of("a", "x", "y")
+    assert collection.take_embedded() == []
+
+
+def test_an_alternate_does_not_count_toward_limits(create, node):
+    collection = create(
+        sharding_method="custom",
+        strict_mode_config={"enabled": True, "max_collection_vector_size_bytes": 60},
+    )
+
+    def size():
+        return collection.ok("GET", "/tenants")["tenants"][0]["size_bytes"]
+
+    collection.upsert("x", "y", shard_key="own")
+    size_before = size()
+    collection.ok("POST", "/model", {"model": "wide", "hold": True, "keep_seconds": 3_600})
+    collection.await_alternate("held")
+    collection.upsert("z", shard_key="own")
+    assert size() == size_before
+    collection.ok("POST", "/model/switch", {})
+    collection.await_model("wide")
+    collection.upsert("x", shard_key="own")
+    assert size() == size_before + 2 * 4 * (DIMENSIONS["wide"] - DIMENSIONS["a"])
+    node.admin("verify")
+
+
+@pytest.mark.parametrize("is_upsert", [False, True])
+def test_a_write_does_not_follow_its_name_to_another_collection(create, node, provider, is_upsert):
+    renamed, other = create(), create()
+    for collection in (renamed, other):
+        collection.upsert("old")
+    name, payload = renamed.name, {"payload": {"text": "stall"}}
+    request = ("PUT", "/points", {"points": [{"id": 0} | payload]})
+    if not is_upsert:
+        request = ("POST", "/points/payload", {"points": [0]} | payload)
+    calls_before = provider.seen["stall"]
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        write = pool.submit(Collection(node, provider, name).send, *request)
+        wait_until(lambda: provider.seen["stall"] > calls_before)
+        for collection, new_name in ((renamed, f"{name}-old"), (other, name)):
+            collection.ok("POST", "/rename", {"new_name": new_name})
+            collection.name = new_name
+        provider.resume.set()
+        status, response = write.result()
+    assert other.vectors() == vectors_of("a", "old")
+    if is_upsert:
+        assert status == 503, response
+    else:
+        assert [each["code"] for each in response["warnings"]] == ["EMBEDDING_PENDING"]
+    wait_until(lambda: renamed.vectors() == vectors_of("a", "old" if is_upsert else "stall"))
+
+
+def test_edits_among_points_without_a_text(create, provider):
+    collection = create()
+    collection.upsert(*[None] * 1_500)
+    wait_until(lambda: collection.status()["textless_count"] == 1_500)
+    edit = {"filter": {"must": [{"has_id": [1_499]}]}} | NEW
+    collection.ok("POST", "/points/batch", {"operations": [{"set_payload": edit}] * 2})
+    assert collection.vectors()[-1:] == vectors_of("a", "new")
+    wait_until(lambda: collection.status()["textless_count"] == 1_499)
+
+    provider.refuse = lambda call: (401, {})
+    collection.ok("POST", "/points/payload", {"points": [0]} | NEW, ["EMBEDDING_PENDING"])
+    assert collection.ok("GET", "")["status"] == "yellow"
+    provider.refuse = None
+    wait_until(lambda: collection.status()["embedded_count"] == 2, timeout_s=20)
+
+
+def test_the_backfill_keeps_within_a_small_limit_on_requests(binary, tmp_path, provider):
+    model = f'{{name: a, url: "{provider.url}", dimensions: 768}}'
+    flags = ["--embedding-model", model, "--request-bytes-max", "1MiB"]
+    with vectron_process.Server(binary, tmp_path / "data", tmp_path / "log", flags) as server:
+        collection = Collection(server.start(), provider, "small")
+        collection.ok("PUT", "", {"vectors": {}})
+        points = [{"id": i, "vector": {}, "payload": {"text": str(i)}} for i in range(400)]
+        collection.ok("PUT", "/points", {"points": points})
+        collection.ok("PUT", "/vectors/v", {"dense": {"model": "a", "source": "text"}})
+        wait_until(lambda: collection.status("v")["embedded_count"] == len(points))
 
 
 def test_clones_restores_and_splits_keep_the_vectors_of_a_renamed_field(create, node, provider):

@@ -191,8 +191,12 @@ class Collection:
             limits = {}
         return msgspec.structs.replace(settings, shard_keys=keys, limits_by_tenant=limits)
 
-    def create(self, settings, config_overrides):
+    def create(self, settings, config_overrides, takes_derived_vectors):
+        """If `takes_derived_vectors`, the fields become derived only with `set_sources`."""
         config = dict(settings.config)
+        if takes_derived_vectors:
+            unset = {"source": None, "source_template": None}
+            config["vectors"] = [each | unset for each in settings.vector_configs]
         # A single node has one replica for lack of others, and Qdrant has one by default. The
         # server's default replicates the collection as soon as there are enough workers.
         if (source_factor := config.get("replication_factor")) == 1:

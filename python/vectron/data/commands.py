@@ -10,7 +10,7 @@ import sqlite3
 
 import msgspec
 
-from vectron.data import derived, duplicates, export, files, folder, qdrant, search_output
+from vectron.data import derived, duplicates, export, files, folder, qdrant, search_output, sync
 from vectron.data.client import GrpcClient
 from vectron.data.collection import METRICS, Collection, without_nulls
 from vectron.data.documents import Cause, listing
@@ -221,6 +221,9 @@ def _import_rows(args, target):
     if collection and (args.append or args.sync) and collection.unique_id():
         source.check_types(collection)
     source.check_ids(args.allow_duplicate_ids)
+    if args.dry_run and args.sync and (stored := target.collection(args.collection)).unique_id():
+        stale = sync.stale_ids(source, stored, args.allow_mass_delete) or []
+        print_status(f"--sync would delete {len(stale)} points")
     if collection:
         embeds = source.mapping.model or derived.sources(
             target.rest.collection_info(args.collection)

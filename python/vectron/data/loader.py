@@ -159,7 +159,8 @@ class Loader:
             if same_source and same_collection:
                 print_status(f"resuming {name} after row {saved.position}")
                 return saved
-            if saved.collection_id is not None:
+            # A synchronization skips what is stored already, so starting again loses nothing.
+            if saved.collection_id is not None and not options.sync:
                 raise TransferError(
                     f"{options.checkpoint_path} is a checkpoint for a different "
                     f"{'collection or server' if same_source else 'or modified input'}. "
@@ -184,7 +185,7 @@ class Loader:
     def _require_unused(self, ids, own):
         """Refuses to give rows the ids of existing points, except the ids in `own`."""
         next_number = self._collection.next_number
-        used = next_number(ids.start) if ids else None
+        used = next_number(ids.start) if ids and not self._options.sync else None
         if used is not None and used in own:
             used = next_number(own.stop)
         if used is None or used not in ids:
@@ -239,7 +240,9 @@ class Loader:
             # Save first, so that a run resumed after a crash knows that it created the collection.
             self._save()
             try:
-                self._collection.create(settings, self._options.config_overrides)
+                self._collection.create(
+                    settings, self._options.config_overrides, self._source.has_derived_vectors
+                )
             except RequestFailed as error:
                 if not error.transient:
                     self._options.checkpoint_path.unlink()

@@ -167,6 +167,16 @@ class QdrantSource(Source):
             dense = {"": dense}
         sparse = params.get("sparse_vectors") or {}
         vectors = [_dense_config(name, each, config, warn) for name, each in dense.items()]
+        for field in vectors:  # Only a Vectron server reports models and sources.
+            if model := config.get("embedding_models", {}).get(field["name"]):
+                field["model"] = model
+            described = info.get("derived_vectors", {}).get(field["name"], {})
+            if "source" in described:
+                field |= {
+                    "source": described["source"],
+                    "source_template": described.get("template"),
+                }
+                self.has_derived_vectors = True
         vectors += [_sparse_config(name, each) for name, each in sparse.items()]
         for name, each in sparse.items():
             if (each or {}).get("modifier") == "idf":

@@ -18,6 +18,7 @@
 #include "gateway/embedding/fill.h"
 #include "gateway/embedding/model_change.h"
 #include "gateway/fan_out.h"
+#include "gateway/guards.h"
 #include "gateway/read_requests.h"
 #include "gateway/settings_change.h"
 #include "model/derived_vectors.h"
@@ -147,7 +148,8 @@ class Backfiller::Job {
                                           {.deadline = Now() + kMetadataTimeout,
                                            .cancelled = &is_cancelled_,
                                            .consistency = Consistency::kEventual,
-                                           .origin = RequestOptions::Origin::kInternalRead},
+                                           .origin = RequestOptions::Origin::kInternalRead,
+                                           .guard = OnlyCollection(view->id)},
                                           std::move(done)));
     });
     VECTRON_CO_RETURN_IF_ERROR(report.status());
@@ -205,10 +207,7 @@ class Backfiller::Job {
         if (!field.is_derived() || IsAlternateName(field.name) != is_alternate) continue;
         model::Backfill::Field found;
         const Status status = co_await PassOverField(field.name, &found);
-        if (!status.ok()) {
-          found = BackfillOf(pass_view_->attributes, field.name);
-          found.set_error(std::string(status.message()));
-        }
+        if (!status.ok()) found.set_error(std::string(status.message()));
         findings_[field.name] = std::move(found);
       }
     }
@@ -226,6 +225,7 @@ class Backfiller::Job {
                                    .must_offload = true,
                                    .origin = RequestOptions::Origin::kFill,
                                    .is_background = true,
+                                   .guard = OnlyCollection(pass_view_->id),
                                    .client = ClientIdOf("backfill of " + collection)};
       VECTRON_CO_ASSIGN_OR_RETURN(FillResult page, co_await FillPage(&core_, &gateway_, collection,
                                                                      request, options, &rejected_));
@@ -305,7 +305,7 @@ class Backfiller::Job {
       const bool is_behind =
           count_of(name) + entry.second.lost_count() < count_of(MainNameOf(name));
       const bool is_complete =
-          !is_behind && (entry.second.lost_count() == 0 || change.accepts_loss());
+          change.accepts_loss() || (!is_behind && entry.second.lost_count() == 0);
       if (change.switches() && was_filled && change.is_filled() && is_complete &&
           IsIndexedEnough(stats))
         switched->emplace_back(MainNameOf(name));

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <memory>
 #include <utility>
@@ -14,7 +15,9 @@
 #include "gateway/embedding/fill.h"
 #include "gateway/embedding/model_change.h"
 #include "gateway/embedding/text_embedding.h"
+#include "gateway/guards.h"
 #include "gateway/merge.h"
+#include "gateway/settings_change.h"
 #include "gateway/strict_mode.h"
 #include "model/derived_vectors.h"
 #include "model/payload/predicate.h"
@@ -62,7 +65,7 @@ bool MayRemoveVector(const WriteOp& op, const TextSource& source) {
 
 class DerivedWrite {
  public:
-  DerivedWrite(Core* core, DataGateway* gateway, std::string collection, CollectionView view,
+  DerivedWrite(Core* core, Gateway* gateway, std::string collection, CollectionView view,
                RequestOptions options)
       : core_(*core),
         gateway_(gateway),
@@ -75,29 +78,69 @@ class DerivedWrite {
     // the provider, and step 3 covers them if the cached metadata was to blame.
     if (view_ && LooksValid(op)) VECTRON_CO_RETURN_IF_ERROR(co_await EmbedUpserts(&op));
     std::vector<WriteOp> steps = OutlineOf(op);
+    RequestOptions options = options_;
+    options.guard = AddCheck(options_.guard, [this](const auto& info) { return Admit(info); });
     auto result = co_await AwaitCall<MergedWriteResult>(
-        [&](auto done) { write(std::move(op), options_, std::move(done)); });
+        [&](auto done) { write(std::move(op), std::move(options), std::move(done)); });
     if (!result.ok() || !result->status.ok()) co_return std::move(result);
 
     // The write has made sure that the cached map is at least as new as the shards' fields.
-    const CollectionView latest = FindCollectionInMap(core_.routing().Map(), collection_);
-    if (!latest) co_return std::move(result);
-    view_ = latest;
+    view_.map = core_.routing().Map();
+    view_.info = view_.map == nullptr ? nullptr : view_.map->FindSame(collection_, written_to_);
+    if (!view_) co_return std::move(result);
     // Alternate fields come first. If the names swap meanwhile, the main name then has the model
     // that is still missing.
     for (const bool is_alternate : {true, false}) {
       for (const VectorConfig& field : view_->config.vectors) {
         if (!field.is_derived() || IsAlternateName(field.name) != is_alternate) continue;
         const Status filled = co_await Fill(field, steps, &result->token);
-        const bool will_serve =
-            !is_alternate || ModelChangeOf(view_->attributes, field.name).switches();
-        if (!filled.ok() && will_serve) AddWarning(options_, kEmbeddingPending);
+        if (filled.ok()) continue;
+        if (WillServe(field)) AddWarning(options_, kEmbeddingPending);
+        (co_await ShowAsPending(field.name)).IgnoreError();
       }
     }
     co_return std::move(result);
   }
 
  private:
+  // Like any write, this one follows an alias. But it does not follow a name that has passed to
+  // another collection while the provider worked.
+  Status Admit(const cluster::CollectionInfo& info) {
+    const bool is_renamed = !embedded_.models.empty() && info.id != view_->id &&
+                            collection_ == view_->config.name &&
+                            FindSameCollection(core_.routing().Map(), *view_.info);
+    if (is_renamed) return NameTakenError();
+    written_to_ = info.id;
+    return OkStatus();
+  }
+
+  bool WillServe(const VectorConfig& field) const {
+    return !IsAlternateName(field.name) || ModelChangeOf(view_->attributes, field.name).switches();
+  }
+
+  // A point that is left to the backfill may be among those that its last pass has counted as
+  // impossible to embed. Without those counts, the point shows as pending, and a new pass starts.
+  // If this fails, the pass starts up to a minute later.
+  Task<> ShowAsPending(std::string field) {
+    const model::Backfill::Field& found = BackfillOf(view_->attributes, field);
+    if (found.textless_count() + found.rejected_count() == 0) co_return OkStatus();
+    const auto forget = [&](cluster::CollectionSettings* settings) {
+      auto& fields = *settings->attributes.policies.mutable_backfill()->mutable_fields();
+      if (const auto it = fields.find(field); it != fields.end()) {
+        it->second.clear_textless_count();
+        it->second.clear_rejected_count();
+      }
+      return OkStatus();
+    };
+    const TimePoint now = core_.clock().Now();
+    const Deadline deadline =
+        now + std::min<Duration>((options_.deadline - now) / 4, std::chrono::seconds(1));
+    const auto version = co_await AwaitCall<uint64_t>([&](auto done) {
+      ChangeSettings(gateway_, view_->config.name, forget, deadline, std::move(done));
+    });
+    co_return version.status();
+  }
+
   bool LooksValid(const WriteOp& op) const {
     const cluster::CollectionInfo& info = *view_.info;
     if (const auto* batch = std::get_if<AtomicBatch>(&op)) {
@@ -204,23 +247,30 @@ class DerivedWrite {
     // Only the shard knows which points the filter of a batch has selected.
     FillRequest request{.field = field.name, .limit = kFillPointsMax};
     if (!has_filter) request.filter = HasIdFilter(ids);
-    VECTRON_CO_ASSIGN_OR_RETURN(
-        const FillResult filled,
-        co_await FillPage(&core_, gateway_, collection_, request, options, &rejected_));
-    if (filled.embedded_count > 0) CoverageMark("edit_embedded");
-    MergeSessionToken(filled.token, token);
-    if (need == Need::kUnlessRejected && !filled.rejections.empty())
-      AddWarning(options_, kTextsRejected);
-    if (filled.next.has_value()) co_return MakeError(Reason::kUnavailable, "too many texts");
+    options.guard = OnlyCollection(view_->id);
+    uint64_t embedded_count = 0;
+    do {
+      if (embedded_count >= kFillPointsMax)
+        co_return MakeError(Reason::kUnavailable, "too many texts");
+      VECTRON_CO_ASSIGN_OR_RETURN(
+          const FillResult page,
+          co_await FillPage(&core_, gateway_, view_->config.name, request, options, &rejected_));
+      if (page.embedded_count > 0) CoverageMark("edit_embedded");
+      MergeSessionToken(page.token, token);
+      if (WillServe(field) && !page.rejections.empty()) AddWarning(options_, kTextsRejected);
+      embedded_count += page.embedded_count;
+      request.from = page.next;
+    } while (request.from.has_value());
     co_return OkStatus();
   }
 
   Core& core_;
-  DataGateway* const gateway_;
+  Gateway* const gateway_;
   const std::string collection_;
   CollectionView view_;
   const RequestOptions options_;
   EmbedResult embedded_;
+  std::atomic<CollectionId> written_to_;
   RejectedTexts rejected_;
 };
 
@@ -255,7 +305,7 @@ Status CheckClientVectors(const CollectionConfig& config, const WriteOp& op) {
   return status;
 }
 
-Task<MergedWriteResult> WriteWithDerivedVectors(Core* core, DataGateway* gateway,
+Task<MergedWriteResult> WriteWithDerivedVectors(Core* core, Gateway* gateway,
                                                 std::string collection, CollectionView view,
                                                 WriteOp op, RequestOptions options,
                                                 PlainWrite write) {

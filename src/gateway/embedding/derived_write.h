@@ -4,7 +4,7 @@
 #include <string>
 
 #include "base/task.h"
-#include "gateway/data_gateway.h"
+#include "gateway/gateway.h"
 #include "gateway/routing.h"
 
 namespace vectron::gateway {
@@ -30,7 +30,7 @@ using PlainWrite = std::function<void(WriteOp, RequestOptions, Callback<MergedWr
 //
 // `view` is the cached metadata of `collection`, and may be empty. See FillPage for `core` and
 // `gateway`.
-Task<MergedWriteResult> WriteWithDerivedVectors(Core* core, DataGateway* gateway,
+Task<MergedWriteResult> WriteWithDerivedVectors(Core* core, Gateway* gateway,
                                                 std::string collection, CollectionView view,
                                                 WriteOp op, RequestOptions options,
                                                 PlainWrite write);

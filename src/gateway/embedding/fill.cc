@@ -10,6 +10,7 @@
 #include "gateway/catalog_check.h"
 #include "gateway/core.h"
 #include "gateway/embedding/text_embedding.h"
+#include "gateway/guards.h"
 #include "gateway/merge.h"
 #include "model/derived_vectors.h"
 #include "model/select.h"
@@ -23,7 +24,9 @@ constexpr size_t kRejectedTextsMax = 100'000;
 
 // Points that lack the vector of `field`, with the parts of their payloads that its source names.
 struct MissingPage {
+  CollectionId collection;
   VectorConfig field;
+  bool has_twin = false;  // See FindTwin.
   RecordsResult points;
 };
 
@@ -35,7 +38,7 @@ FilterRef LacksVectorFilter(const std::string& name) {
 
 // `options.catalog` is pinned, so the field and the points are from the same metadata.
 Task<MissingPage> ReadMissing(DataGateway* gateway, std::string collection, FillRequest request,
-                              RequestOptions options) {
+                              size_t vector_bytes_max, RequestOptions options) {
   const auto info = co_await AwaitCall<cluster::CollectionInfo>(
       [&](auto done) { gateway->FindCollection(collection, options, std::move(done)); });
   VECTRON_CO_RETURN_IF_ERROR(info.status());
@@ -43,8 +46,8 @@ Task<MissingPage> ReadMissing(DataGateway* gateway, std::string collection, Fill
                               FindVectorConfig(info->config, request.field));
   if (!field->is_derived())
     co_return InvalidArgument(fmt::format("vector field '{}' has no 'source'", field->name));
-  // A write stores the vectors together with the whole payloads of their points.
-  const size_t count_max = std::max<size_t>((8 << 20) / (field->dimension * sizeof(float)), 1);
+  const size_t count_max =
+      std::max<size_t>(vector_bytes_max / (field->dimension * sizeof(float)), 1);
   const ScrollQuery query{request.from,
                           static_cast<uint32_t>(std::min<size_t>(request.limit, count_max)),
                           AllOf(request.filter, LacksVectorFilter(field->name))};
@@ -53,7 +56,8 @@ Task<MissingPage> ReadMissing(DataGateway* gateway, std::string collection, Fill
                     std::move(done));
   });
   VECTRON_CO_RETURN_IF_ERROR(points.status());
-  co_return MissingPage{*field, *std::move(points)};
+  co_return MissingPage{info->id, *field, FindTwin(info->config.vectors, *field) != nullptr,
+                        *std::move(points)};
 }
 
 // Halves a write that is too large, which it can be because of the points' payloads.
@@ -84,12 +88,16 @@ Task<FillResult> FillPage(Core* core, DataGateway* gateway, std::string collecti
   options.origin = RequestOptions::Origin::kFill;
   RequestOptions read = options;
   read.catalog = std::make_shared<CatalogSnapshot>(CatalogSnapshot::Pin::kAlways);
+  // A write stores the vectors together with the whole payloads of their points.
+  const size_t vector_bytes_max = std::min<size_t>(8 << 20, core->limits().request_bytes_max / 2);
   auto attempt = [&](RequestOptions stage, Callback<MissingPage> done) {
-    ReadMissing(gateway, collection, request, std::move(stage)).Start(std::move(done));
+    ReadMissing(gateway, collection, request, vector_bytes_max, std::move(stage))
+        .Start(std::move(done));
   };
   auto reading = ReadWithCheckedCatalog<MissingPage>(core, read, attempt);
   VECTRON_CO_ASSIGN_OR_RETURN(const MissingPage page, co_await std::move(reading));
   const VectorConfig& field = page.field;
+  options.guard = OnlyCollection(page.collection, std::move(options.guard));
 
   FillResult result{.next = page.points.next};
   std::vector<Point> points;
@@ -107,6 +115,7 @@ Task<FillResult> FillPage(Core* core, DataGateway* gateway, std::string collecti
                        .vector = &point.vectors.front().values,
                        .text_hash = &point.vectors.front().text_hash,
                        .need = TextSlot::Need::kUnlessRejected});
+      if (page.has_twin) slots.back().stored_in = record.id;
     }
   }
   if (slots.empty()) co_return std::move(result);

@@ -42,7 +42,7 @@ Status StartModelChange(const std::string& name, const ModelChangeRequest& reque
   if (request.keep_seconds > 0 && !main.is_derived()) {
     return InvalidArgument(fmt::format(
         "the vectors of field '{}' cannot be kept up to date, because it has no 'source'; give it "
-        "one first",
+        "one before you change its model",
         name));
   }
   const auto is_requested = [&](const VectorConfig& field) {
@@ -124,6 +124,23 @@ void SwitchModels(const std::string& name, int64_t now_s, cluster::CollectionSet
   change.set_removed_at_s(now_s + static_cast<int64_t>(change.keep_seconds()));
 }
 
+void CopyChangesToAlternates(const cluster::CollectionSettings& from,
+                             cluster::CollectionSettings* to) {
+  auto& declared = *to->attributes.declared.mutable_fields();
+  for (VectorConfig& alternate : to->config.vectors) {
+    if (!IsAlternateName(alternate.name)) continue;
+    const VectorConfig* const old = FindCounterpart(from.config.vectors, alternate.name);
+    const VectorConfig* const main = FindCounterpart(to->config.vectors, alternate.name);
+    if (old == nullptr || main == nullptr || !IsSameVectorSpace(*old, *main)) continue;
+    const model::DeclaredSettings::Field settings = FindOrDefault(declared, main->name);
+    const auto& old_settings = FindOrDefault(from.attributes.declared.fields(), old->name);
+    if (*old == *main && settings.SerializeAsString() == old_settings.SerializeAsString()) continue;
+    alternate = WithIndexSettings(alternate, *main);
+    alternate.index = main->index;
+    declared[alternate.name] = settings;
+  }
+}
+
 const model::ModelChange& ModelChangeOf(const cluster::CollectionAttributes& attributes,
                                         const std::string& field) {
   return FindOrDefault(attributes.policies.model_changes(), field);
@@ -132,6 +149,16 @@ const model::ModelChange& ModelChangeOf(const cluster::CollectionAttributes& att
 const model::Backfill::Field& BackfillOf(const cluster::CollectionAttributes& attributes,
                                          const std::string& field) {
   return FindOrDefault(attributes.policies.backfill().fields(), field);
+}
+
+ShardStats WithoutAlternates(const CollectionConfig& config, ShardStats stats) {
+  for (const DerivedCount& count : stats.derived_counts) {
+    const VectorConfig* const field = FindVectorField(config.vectors, count.field);
+    if (field == nullptr || !IsAlternateName(field->name)) continue;
+    stats.vector_bytes -=
+        std::min(stats.vector_bytes, count.count * field->dimension * BytesPerValue(*field));
+  }
+  return stats;
 }
 
 DerivedProgress ProgressOf(const cluster::CollectionAttributes& attributes, const ShardStats& stats,

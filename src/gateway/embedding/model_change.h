@@ -43,6 +43,13 @@ Status RequestSwitch(const std::string& name, std::string_view model, bool accep
 Status CancelModelChange(const std::string& name, cluster::CollectionSettings* settings);
 // The field must have an alternate.
 void SwitchModels(const std::string& name, int64_t now_s, cluster::CollectionSettings* settings);
+// Gives each alternate field the index settings of its main field if those have changed, so that
+// they survive the switch.
+void CopyChangesToAlternates(const cluster::CollectionSettings& from,
+                             cluster::CollectionSettings* to);
+
+// Leaves the alternate fields out of `vector_bytes`, because they do not count toward limits.
+ShardStats WithoutAlternates(const CollectionConfig& config, ShardStats stats);
 
 // These return the default message if there is none for the field `field`.
 const model::ModelChange& ModelChangeOf(const cluster::CollectionAttributes& attributes,

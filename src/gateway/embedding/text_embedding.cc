@@ -104,7 +104,10 @@ class TextEmbedding {
   Task<EmbedResult> Run() {
     VECTRON_CO_RETURN_IF_ERROR(co_await PlanWithCurrentMetadata());
     for (Group& group : groups_) {
-      if (role_ == TextRole::kDocument) (co_await CopyStoredVectors(group)).IgnoreError();
+      for (const VectorConfig* field :
+           {group.field, FindTwin(view_->config.vectors, *group.field)}) {
+        if (field != nullptr) (co_await CopyStoredVectors(group, *field)).IgnoreError();
+      }
       const Status status = co_await EmbedGroup(&group);
       if (status.ok()) {
         result_.models.push_back(group.use);
@@ -204,20 +207,21 @@ class TextEmbedding {
   }
 
   // Errors are ignored, because the provider can compute what is not found.
-  Task<> CopyStoredVectors(const Group& group) {
+  Task<> CopyStoredVectors(const Group& group, const VectorConfig& field) {
     std::multimap<PointId, const TextSlot*> slots_by_id;
     for (const TextSlot* slot : group.slots) {
-      if (slot->stored_in.has_value()) slots_by_id.emplace(*slot->stored_in, slot);
+      if (slot->stored_in.has_value() && slot->vector->empty())
+        slots_by_id.emplace(*slot->stored_in, slot);
     }
     for (auto next = slots_by_id.begin(); next != slots_by_id.end() && StoresHashes();) {
       std::vector<PointId> ids;
       for (; next != slots_by_id.end() && ids.size() < kPointsPerLookup; ++next)
         ids.push_back(next->first);
       const auto stored = co_await AwaitCall<RecordsResult>(
-          [&](auto done) { ReadVectors(*group.field, std::move(ids), std::move(done)); });
+          [&](auto done) { ReadVectors(field, std::move(ids), std::move(done)); });
       VECTRON_CO_RETURN_IF_ERROR(stored.status());
       for (const Record& record : stored->records) {
-        const uint64_t hash = TextHashOf(*group.field, record);
+        const uint64_t hash = TextHashOf(field, record);
         for (auto [it, end] = slots_by_id.equal_range(record.id); it != end; ++it) {
           if (hash == TextHash(group.use.model, it->second->input->text))
             Deliver(group, *it->second, record.vectors.front().values);

@@ -143,9 +143,9 @@ void WriteStage::CountUsage(const StagedPoint& point, int64_t sign) {
     change = usage_changes_.emplace(tenant, TenantEntry{.rule = tenants_.at(tenant).rule}).first;
   }
   const StagedRecord& record = point.record;
-  const uint32_t vector_bytes = change->second.rule == UsageRule::kExact
-                                    ? record.exact_vector_bytes
-                                    : record.header.vector_bytes;
+  uint32_t vector_bytes = change->second.rule == UsageRule::kExact ? record.exact_vector_bytes
+                                                                   : record.header.vector_bytes;
+  vector_bytes -= AlternateVectorBytes(store_.schema(), record.header);
   change->second.point_count += sign;
   change->second.size_bytes +=
       sign * static_cast<int64_t>(point.key.size() + record.size_bytes + vector_bytes);

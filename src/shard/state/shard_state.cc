@@ -27,9 +27,13 @@ Status CountRemovedFields(const Schema& schema, const Store& next, StoreState* s
                           storage::WriteBatch* batch) {
   bool has_removed = false;
   bool has_unknown_size = false;
+  bool has_switched = false;  // To an alternate field. See AlternateVectorBytes.
   for (size_t field_number = 0; field_number < schema.size(); ++field_number) {
-    if (schema.HasSameFieldAt(next.schema(), field_number)) continue;
     const VectorConfig& config = schema.vector(field_number);
+    if (schema.HasSameFieldAt(next.schema(), field_number)) {
+      has_switched |= config.name != next.schema().vector(field_number).name;
+      continue;
+    }
     const uint64_t count = std::exchange(state->totals.vector_counts[field_number], 0);
     state->garbage.vector_count += count;
     state->totals.vector_bytes -= count * config.dimension * BytesPerValue(config);
@@ -40,7 +44,7 @@ Status CountRemovedFields(const Schema& schema, const Store& next, StoreState* s
     VECTRON_ASSIGN_OR_RETURN(const PointTotals totals, MeasurePoints(next, nullptr));
     state->totals.vector_bytes = totals.vector_bytes;
   }
-  if (!has_removed) return OkStatus();
+  if (!has_removed && !has_switched) return OkStatus();
   return TenantTable(&next).Recount([] { return OkStatus(); }, batch).status();
 }
 

@@ -6,6 +6,7 @@
 #include <numeric>
 #include <utility>
 
+#include "model/derived_vectors.h"
 #include "shard/store/id_set_store.h"
 
 namespace vectron::shard {
@@ -64,6 +65,16 @@ StatusOr<uint32_t> ReadExactVectorBytes(const Store& store, std::string_view key
     break;
   }
   return ExactVectorBytes(schema, live);
+}
+
+uint32_t AlternateVectorBytes(const Schema& schema, const RecordHeader& header) {
+  size_t bytes = 0;
+  for (size_t field_number = 0; field_number < schema.size(); ++field_number) {
+    const VectorConfig& config = schema.vector(field_number);
+    if (IsAlternateName(config.name) && LiveHeader(header, schema).Has(field_number))
+      bytes += config.dimension * BytesPerValue(config);
+  }
+  return static_cast<uint32_t>(bytes);
 }
 
 StatusOr<TenantEntry> TenantTable::Find(std::string_view tenant) const {
@@ -154,6 +165,7 @@ Status TenantTable::Count(std::string_view tenant, const std::function<Status()>
       VECTRON_ASSIGN_OR_RETURN(vector_bytes,
                                ReadExactVectorBytes(store_, it->key(), record.header, snapshot_));
     }
+    vector_bytes -= AlternateVectorBytes(store_.schema(), record.header);
     ++entry.point_count;
     entry.size_bytes += static_cast<int64_t>(it->key().size() + it->value().size() + vector_bytes);
   }

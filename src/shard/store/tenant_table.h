@@ -41,6 +41,9 @@ uint32_t ExactVectorBytes(const Schema& schema, const RecordHeader& header);
 StatusOr<uint32_t> ReadExactVectorBytes(const Store& store, std::string_view key,
                                         const RecordHeader& header,
                                         const storage::Snapshot* snapshot);
+// Returns the size of a stored point's vectors in alternate fields. A tenant is not charged for
+// them, because it has not asked for a change of model.
+uint32_t AlternateVectorBytes(const Schema& schema, const RecordHeader& header);
 
 // The tenants that have data in a shard. WriteStage updates their entries in the same batch as the
 // data. They are only in the store, so an idle tenant takes no memory.

@@ -110,6 +110,9 @@ class RandomFiller {
     const char* const kPaths[] = {"a", "a.b[]", "\"first name\"[3].c"};
     *path = *PayloadPath::Parse(kPaths[random_.Below(std::size(kPaths))]);
   }
+  void Fill(TextSource* source) {
+    if (random_.Below(2) == 0) *source = *TextSource::Make({"a", "b"}, "{a}: {b}");
+  }
   // Produces a point that is unchanged by an EncodeWriteOp round trip: only its first vector may be
   // unnamed, and `vector_count`, which is not encoded, is 0.
   void Fill(Point* point) {
