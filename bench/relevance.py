@@ -20,7 +20,7 @@ from vectron_tools import BUILD_DIR
 _BATCH_SIZE = 256
 
 
-def _lines(path):
+def read_lines(path):
     compressed = path.with_name(f"{path.name}.gz")
     opener, path = (gzip.open, compressed) if compressed.exists() else (open, path)
     with opener(path, "rt", encoding="utf-8") as lines:
@@ -31,10 +31,10 @@ def load_queries(directory, split):
     """Returns (id, text, {document id: gain}) for each query that has judgments."""
     gains = collections.defaultdict(dict)
     try:
-        for line in list(_lines(directory / "qrels" / f"{split}.tsv"))[1:]:
+        for line in list(read_lines(directory / "qrels" / f"{split}.tsv"))[1:]:
             query, document, gain = line.split("\t")
             gains[query][document] = max(0, int(gain))
-        rows = map(json.loads, _lines(directory / "queries.jsonl"))
+        rows = map(json.loads, read_lines(directory / "queries.jsonl"))
         texts = {str(row["_id"]): row["text"] for row in rows}
         return [(query, texts[query], each) for query, each in gains.items()]
     except (KeyError, ValueError) as error:
@@ -87,7 +87,9 @@ def _load_corpus(client, arguments, model):
     store.open(model)
     store.prepare()
     models = embedding_server.Models()
-    rows = progress("loading", items=_lines(arguments.directory / "corpus.jsonl"), unit="documents")
+    rows = progress(
+        "loading", items=read_lines(arguments.directory / "corpus.jsonl"), unit="documents"
+    )
     for batch in batched(enumerate(map(json.loads, rows)), _BATCH_SIZE):
         texts = [f"{row.get('title') or ''} {row['text']}".strip() for _, row in batch]
         vectors = _embed(models, model, texts, arguments.cache)

@@ -326,9 +326,9 @@ class Cluster:
 
 
 @contextlib.contextmanager
-def temporary(binary, directory, print_status, node_count=3):
+def temporary(binary, directory, print_status, node_count=3, extra_args=()):
     """Yields a running cluster and deletes it afterwards. On error, prints each log's tail."""
-    cluster = Cluster(binary, directory)
+    cluster = Cluster(binary, directory, extra_args)
     try:
         yield cluster.up(node_count)
     except Exception:
