@@ -190,6 +190,10 @@ class RandomFiller {
     FillFields(change);
     change->is_forced = false;
   }
+  void Fill(UpsertPoints* op) {
+    FillFields(op);
+    op->omits_vectors = false;
+  }
   void Fill(Deadline*) {}
   void Fill(TextInputPtr*) {}
   void Fill(const std::atomic<bool>**) {}
