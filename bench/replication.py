@@ -127,13 +127,18 @@ class Bench:
         """Returns, for each workload and each binary, the measurements of all rounds."""
         with contextlib.ExitStack() as stack:
             clusters = []
-            result = {LOAD: []}
             for number, binary in enumerate(self.arguments.binary):
-                print_status(f"{layout}: loading {self.rows:,} points with {binary}")
                 directory = self.directory / f"{layout}-{number}"
                 cluster = local_cluster.temporary(binary, directory, print_status, layout.nodes)
                 clusters.append(stack.enter_context(cluster))
-                result[LOAD].append([self.load_collection(clusters[-1], layout)])
+            print_status(f"{layout}: loading {self.rows:,} points")
+            result = {LOAD: [[] for _ in clusters]}
+            for number in range(max(1, self.arguments.rounds // 2)):
+                for cluster, rounds in measures.alternating(zip(clusters, result[LOAD]), number):
+                    if rounds:
+                        cluster.nodes[0].call("DELETE", COLLECTION)
+                        wait_idle(cluster)
+                    rounds.append(self.load_collection(cluster, layout))
             for name, requests in self.workloads.items():
                 result[name] = [[] for _ in clusters]
                 for cluster in clusters:  # The first filter on a field builds its payload index.
@@ -158,7 +163,7 @@ class Bench:
         cluster.wait_healthy(replicas)
         cpu, begin = cpu_seconds(cluster), time.monotonic()
         latencies = rest.send_all(cluster.nodes[0], self.uploads, clients=2)
-        rest.wait_indexed(cluster.nodes[0], COLLECTION)
+        rest.wait_indexed(cluster.nodes[0], COLLECTION, interval_s=0.1)
         wait_idle(cluster)
         return summary(self.rows, cpu_seconds(cluster) - cpu, time.monotonic() - begin, latencies)
 

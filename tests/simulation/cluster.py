@@ -2,6 +2,7 @@
 
 import collections
 import json
+import re
 import signal
 
 from simulation.machine import MEMORY_USED_BYTES, Machine
@@ -82,7 +83,7 @@ class Node(Machine):
         self.world.log(self.name, f"exited with code {code}")
         was_stopped = self._stop_count and code in (0, -signal.SIGTERM, 128 + signal.SIGTERM)
         # A new node has no data to serve, so it gives up if it cannot even record that it has joined.
-        may_exit = self.may_exit or "identity.tmp: No space left" in self._log.text
+        may_exit = self.may_exit or re.search(r"identity\S*: No space left", self._log.text)
         if not was_stopped and (code <= 0 or not may_exit):
             raise Failure(f"{self.name} exited with code {code}")
         self.exit_log = None if was_stopped else self._log.text
