@@ -128,14 +128,10 @@ size_t GraphSearcher::GatherNeighbors(Slot node, int level, const Rows& rows, Vi
                                       GraphSearchScratch* scratch) const {
   size_t count = 0;
   graph_.ForEachRawLink(node, level, [&](Slot neighbor) {
-    const bool is_below_limit = neighbor < slot_limit_;
-    if constexpr (std::is_same_v<Visited, LossyVisitedSet>) {
-      // Branch-free, because whether a neighbor is new is unpredictable.
-      scratch->slots[count] = neighbor;
-      count += static_cast<size_t>(is_below_limit & visited->Insert(neighbor));
-    } else if (is_below_limit && visited->Insert(neighbor)) {
-      scratch->slots[count++] = neighbor;
-    }
+    if (neighbor >= slot_limit_) return;
+    // Branch-free, because whether a neighbor is new is unpredictable.
+    scratch->slots[count] = neighbor;
+    count += static_cast<size_t>(visited->Insert(neighbor));
   });
   for (size_t i = 0; i < count; ++i) {
     const std::byte* row = rows.Row(scratch->slots[i]);
