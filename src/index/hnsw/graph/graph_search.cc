@@ -31,6 +31,19 @@ constexpr uint64_t kNodesPerEntryPoint = 32;
 // Returns the width for which to size a LossyVisitedSet.
 size_t ExpectedWidth(const Beam& beam) { return beam.growth ? 4 * beam.width : beam.width; }
 
+// Moves those of the first `count` slots and distances that are nearer than `bound` to the front,
+// and returns their number. Branch-free, because which ones they are is unpredictable.
+size_t KeepNearerThan(float bound, size_t count, GraphSearchScratch* scratch) {
+  size_t near_count = 0;
+  for (size_t i = 0; i < count; ++i) {
+    const float distance = scratch->distances[i];
+    scratch->distances[near_count] = distance;
+    scratch->slots[near_count] = scratch->slots[i];
+    near_count += static_cast<size_t>(!(distance >= bound));
+  }
+  return near_count;
+}
+
 }  // namespace
 
 template <typename Visit>
@@ -192,9 +205,9 @@ bool GraphSearcher::BestFirstSearch(const PreparedQuery& query, int level, const
     if (prefetch_next_rows) PrefetchNextRows(pool, rows);
     scorer_.Distances(query, scratch->rows.data(), count, scratch->distances.data());
     scorer_.AdjustForNorms(query, scratch->slots.data(), count, scratch->distances.data());
-    for (size_t i = 0; i < count; ++i) {
+    const size_t near_count = KeepNearerThan(bound, count, scratch);
+    for (size_t i = 0; i < near_count; ++i) {
       const Candidate candidate{scratch->distances[i], scratch->slots[i]};
-      if (candidate.distance >= bound) continue;
       // LossyVisitedSet can evict slots, so the node may already be in the pool.
       const bool inserted = kIsLarge ? pool.InsertUnique(candidate.distance, candidate.slot)
                                      : pool.Insert(candidate.distance, candidate.slot);
