@@ -77,7 +77,7 @@ def write_corpus(directory, path):
     documents = list(map(json.loads, relevance.read_lines(directory / "corpus.jsonl")))
     with path.open("w", encoding="utf-8") as file:
         for number, each in enumerate(documents):
-            text = f"{each.get('title') or ''} {each['text']}".strip()
+            text = relevance.document_text(each)
             print(json.dumps({"id": number, "document": str(each["_id"]), "text": text}), file=file)
     return len(documents)
 

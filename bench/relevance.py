@@ -27,6 +27,11 @@ def read_lines(path):
         yield from filter(str.strip, lines)
 
 
+def document_text(row):
+    """Returns the text to index for a row of corpus.jsonl."""
+    return f"{row.get('title') or ''} {row['text']}".strip()
+
+
 def load_queries(directory, split):
     """Returns (id, text, {document id: gain}) for each query that has judgments."""
     gains = collections.defaultdict(dict)
@@ -91,7 +96,7 @@ def _load_corpus(client, arguments, model):
         "loading", items=read_lines(arguments.directory / "corpus.jsonl"), unit="documents"
     )
     for batch in batched(enumerate(map(json.loads, rows)), _BATCH_SIZE):
-        texts = [f"{row.get('title') or ''} {row['text']}".strip() for _, row in batch]
+        texts = [document_text(row) for _, row in batch]
         vectors = _embed(models, model, texts, arguments.cache)
         points = [
             {"id": n, "vector": {"dense": vector}, "payload": {"text": text, "id": str(row["_id"])}}
