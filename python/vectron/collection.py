@@ -137,8 +137,8 @@ class Collection:
                 random UUIDs.
             texts: The default is the column `text`. They are stored in the payload, and embedded
                 by the collection's model in the rows that have no vector. If the first rows have
-                none, the server derives all vectors from now on, also when a text is edited. They get a text index if
-                the collection is new or this argument is given.
+                none, the server derives all vectors from now on, also when a text is edited. They
+                get a text index if the collection is new or this argument is given.
             vectors: Of the shape (rows, dimension), rounded to float32. A row can also have None, a
                 matrix, or {"indices", "values"}. A dict gives them for each named vector field. The
                 default is the columns that are named like such fields, or else the column `vector`

@@ -91,9 +91,10 @@ def index_folder(
     Reads Markdown, text, HTML and code, and with the `documents` extra PDF and Word files. They are
     split into chunks at headings or definitions. Each chunk becomes a point with the vector `dense`,
     and the payload fields `text`, `section` and `path` (relative to the folder), which have text
-    indexes, `line` or `page`, `chunk` (its number in the file), `context` (the headings that are embedded
-    with the text), `source`, `digest`, and `metadata` for LangChain. A later call embeds only new text, and removes the chunks that the folder no longer
-    has. It never changes points that came from elsewhere. docs/guides/folders.md has the details.
+    indexes, `line` or `page`, `chunk` (its number in the file), `context` (the headings that are
+    embedded with the text), `source`, `digest`, and `metadata` for LangChain. A later call embeds
+    only new text, and removes the chunks that the folder no longer has. It never changes points
+    that came from elsewhere. docs/guides/folders.md has the details.
 
     Args:
         client: A `QdrantClient` that is connected to Vectron, such as `vectron.open` returns.
