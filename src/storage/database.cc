@@ -455,18 +455,30 @@ StatusOr<std::vector<bool>> Database::MultiGet(Family family,
   slices.reserve(keys.size());
   for (const std::string_view key : keys) slices.push_back(ToSlice(key));
   std::vector<rocksdb::Status> statuses(keys.size());
-  const auto get = [&] {
-    db_->MultiGet(ToRocks(options, snapshot), handle, keys.size(), slices.data(), values.data(),
-                  statuses.data());
+  const auto get = [&](PinnedValue* results, rocksdb::Status* outcomes) {
+    db_->MultiGet(ToRocks(options, snapshot), handle, slices.size(), slices.data(), results,
+                  outcomes);
   };
-  if (keys.size() > 1) {
-    const DeferBlobReads defer;
-    get();
+  {
+    std::optional<DeferBlobReads> defer;
+    if (keys.size() > 1) defer.emplace();
+    get(values.data(), statuses.data());
   }
-  if (keys.size() == 1 ||
-      std::any_of(statuses.begin(), statuses.end(), DeferBlobReads::IsDeferred)) {
-    for (PinnedValue& value : values) value.Reset();
-    get();
+  std::vector<size_t> deferred;
+  slices.clear();
+  for (size_t i = 0; i < keys.size(); ++i) {
+    if (!DeferBlobReads::IsDeferred(statuses[i])) continue;
+    deferred.push_back(i);
+    slices.push_back(ToSlice(keys[i]));
+  }
+  if (!deferred.empty()) {
+    std::vector<PinnedValue> late_values(deferred.size());
+    std::vector<rocksdb::Status> late_statuses(deferred.size());
+    get(late_values.data(), late_statuses.data());
+    for (size_t i = 0; i < deferred.size(); ++i) {
+      values[deferred[i]] = std::move(late_values[i]);
+      statuses[deferred[i]] = late_statuses[i];
+    }
   }
   for (size_t i = 0; i < keys.size(); ++i) {
     if (!statuses[i].ok() && !statuses[i].IsNotFound()) return FromRocks(statuses[i]);

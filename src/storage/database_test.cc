@@ -1,7 +1,9 @@
 #include "storage/database.h"
 
+#include <fcntl.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <unistd.h>
 
 #include <filesystem>
 #include <fstream>
@@ -241,6 +243,27 @@ TEST_F(DatabaseTest, MultiGetReportsFoundKeys) {
   EXPECT_THAT(*found, ::testing::ElementsAre(true, false, true));
   EXPECT_EQ(values[0].ToString(), "small");
   EXPECT_EQ(values[2].ToString(), std::string(300, 'x'));
+}
+
+TEST_F(DatabaseTest, MultiGetReadsBlobsWhetherOrNotTheyAreInThePageCache) {
+  auto db = Open(Durability::kFlush);
+  const std::string_view keys[] = {"c", "a", "d", "b"};
+  for (const std::string_view key : keys) {
+    ASSERT_TRUE(Put(*db, kVectors, std::string(key), std::string(1 << 16, key[0])).ok());
+    ASSERT_TRUE(db->Flush().ok());
+  }
+  const std::vector<StoredFile> files = db->ListFiles().value();
+  bool evicts = false;
+  for (const StoredFile& file : files) {
+    if (!file.is_blob || !(evicts = !evicts)) continue;
+    const int fd = open(file.path.c_str(), O_RDONLY);
+    ASSERT_EQ(posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED), 0);
+    close(fd);
+  }
+  std::vector<PinnedValue> values(4);
+  EXPECT_THAT(db->MultiGet(kVectors, keys, values).value(), ::testing::Each(true));
+  for (size_t i = 0; i < values.size(); ++i)
+    EXPECT_EQ(values[i].ToString(), std::string(1 << 16, keys[i][0]));
 }
 
 TEST_F(DatabaseTest, CreatesFamiliesLazily) {

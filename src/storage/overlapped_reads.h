@@ -8,14 +8,15 @@ class Status;
 }  // namespace rocksdb
 
 // Without io_uring, RocksDB's MultiGet reads one value after another, so that a batch of uncached
-// values waits for the disk once per value. To overlap these waits, Database::MultiGet runs twice.
-// The first run only asks the kernel to start reading the blobs, and the second one gets them.
+// values waits for the disk once per value. To overlap these waits, Database::MultiGet first gets
+// only the blobs that are in the page cache, and asks the kernel to start reading the others. It
+// then runs again for those.
 
 namespace vectron::storage {
 
-// While this object exists, a batched read of a blob file on this thread starts the disk reads, and
-// then fails with a status for which IsDeferred is true. A batched read of a table starts all its
-// disk reads before it waits for the first.
+// While this object exists, a batched read on this thread does not wait for a blob. It starts the
+// disk read, and fails that value with a status for which IsDeferred is true. A batched read of a
+// table starts all its disk reads before it waits for the first.
 class DeferBlobReads {
  public:
   DeferBlobReads();

@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+#include <sys/uio.h>
 
 static struct {
   uint64_t unreadable_device;
@@ -73,6 +74,13 @@ ssize_t pread(int fd, void* data, size_t size, off_t offset) {
 
 ssize_t pread64(int fd, void* data, size_t size, off64_t offset) {
   return pread(fd, data, size, offset);
+}
+
+// Nothing is in the page cache, so the server goes on to call pread.
+ssize_t preadv2(int fd, const struct iovec* buffers, int count, off_t offset, int flags) {
+  (void)fd, (void)buffers, (void)count, (void)offset, (void)flags;
+  errno = EAGAIN;
+  return -1;
 }
 
 // RocksDB reads its manifest through stdio, whose internal calls to read cannot be replaced.

@@ -106,6 +106,13 @@ ssize_t pread(int fd, void* data, size_t size, off_t offset) {
   return FailsRead(fd) ? -1 : REAL(pread)(fd, data, size, offset);
 }
 
+// Whether a read would wait must not depend on the real page cache. Half of the pages are missing.
+ssize_t preadv2(int fd, const iovec* buffers, int, off_t offset, int) {
+  if (offset / 4096 % 2 == 0) return pread(fd, buffers->iov_base, buffers->iov_len, offset);
+  errno = EAGAIN;
+  return -1;
+}
+
 int statvfs(const char*, struct statvfs* info) noexcept {
   constexpr uint64_t kDiskBytes = uint64_t{1} << 40;
   *info = {.f_bsize = 1, .f_frsize = 1, .f_blocks = kDiskBytes};
