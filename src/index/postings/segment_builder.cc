@@ -11,61 +11,61 @@ void SegmentBuilder::BeginPoint(Number number, std::string_view prefix) {
   members_.Add(number);
   number_ = number;
   point_begin_ = entries_.size();
-  if (prefixes_.empty() || prefixes_.back() != prefix) prefixes_.emplace_back(prefix);
+  term_ = prefix;
+  prefix_size_ = prefix.size();
 }
 
 void SegmentBuilder::AddTerm(std::string_view term, uint32_t value) {
-  uint64_t head = 0;
-  std::copy_n(term.data(), std::min(term.size(), sizeof(head)), reinterpret_cast<char*>(&head));
-  entries_.push_back({__builtin_bswap64(head),
-                      static_cast<uint32_t>(prefixes_.size() - 1),
-                      static_cast<uint32_t>(terms_.size()),
-                      static_cast<uint32_t>(term.size()),
-                      {LowOf(number_), value}});
-  terms_ += term;
+  term_.resize(prefix_size_);
+  term_ += term;
+  const bool counts = values_ == PostingValues::kFrequencies;
+  const auto position = static_cast<uint32_t>(entries_.size());
+  const auto [found, is_new] = lists_.try_emplace(term_, List{position, position});
+  List& list = found->second;
+  if (is_new) {
+    term_bytes_ += 2 * sizeof(*found) + term_.size();
+  } else if (list.last < point_begin_) {
+    entries_[std::exchange(list.last, position)].next = position;
+  } else {
+    if (!counts) return;
+    TermFrequency frequency = TermFrequency::Unpack(entries_[list.last].posting.value);
+    ++frequency.count;
+    entries_[list.last].posting.value = frequency.Pack();
+    return;
+  }
+  entries_.push_back({{LowOf(number_), counts ? TermFrequency{1, 1}.Pack() : value}});
 }
 
 void SegmentBuilder::SetLength(uint32_t length) {
-  for (size_t i = point_begin_; i < entries_.size(); ++i)
-    entries_[i].posting.value = TermFrequency{1, length}.Pack();
-}
-
-int SegmentBuilder::Compare(const Entry& a, const Entry& b) const {
-  if (a.prefix != b.prefix) {
-    if (const int order = prefixes_[a.prefix].compare(prefixes_[b.prefix])) return order;
+  for (size_t i = point_begin_; i < entries_.size(); ++i) {
+    uint32_t& value = entries_[i].posting.value;
+    value = TermFrequency{TermFrequency::Unpack(value).count, length}.Pack();
   }
-  if (a.head != b.head) return a.head < b.head ? -1 : 1;
-  return a.size == b.size && a.size <= sizeof(a.head) ? 0 : TermOf(a).compare(TermOf(b));
 }
 
 void SegmentBuilder::EndSegment() {
   if (members_.empty()) return;
-  std::stable_sort(entries_.begin(), entries_.end(),
-                   [this](const Entry& a, const Entry& b) { return Compare(a, b) < 0; });
+  std::vector<std::pair<std::string_view, uint32_t>> terms;
+  terms.reserve(lists_.size());
+  for (const auto& [term, list] : lists_) terms.emplace_back(term, list.first);
+  std::sort(terms.begin(), terms.end(),
+            [](const auto& a, const auto& b) { return a.first < b.first; });
   SegmentWriter writer;
   std::vector<Posting> postings;
-  std::string term;
   std::string list;
-  for (size_t i = 0; i < entries_.size(); ++i) {
-    const Entry& entry = entries_[i];
-    if (postings.empty() || postings.back().low != entry.posting.low) {
-      postings.push_back(entry.posting);
-    } else if (values_ == PostingValues::kFrequencies) {
-      TermFrequency frequency = TermFrequency::Unpack(postings.back().value);
-      ++frequency.count;
-      postings.back().value = frequency.Pack();
-    }
-    if (i + 1 < entries_.size() && Compare(entry, entries_[i + 1]) == 0) continue;
+  for (const auto& [term, first] : terms) {
+    postings.assign(1, entries_[first].posting);
+    for (uint32_t i = entries_[first].next; i != 0; i = entries_[i].next)
+      postings.push_back(entries_[i].posting);
     list.clear();
     PostingList::Encode(values_, postings, &list);
-    writer.Add(term.assign(prefixes_[entry.prefix]).append(TermOf(entry)), list);
-    postings.clear();
+    writer.Add(term, list);
   }
   finished_.push_back(*writer.Finish(std::exchange(members_, {}), number_ + 1));
   finished_bytes_ += finished_.back()->memory_bytes();
-  prefixes_ = std::vector<std::string>();
+  lists_ = decltype(lists_)();
+  term_bytes_ = 0;
   entries_ = std::vector<Entry>();
-  std::string().swap(terms_);
 }
 
 std::vector<SegmentPtr> SegmentBuilder::Finish() {

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <absl/container/flat_hash_map.h>
+
 #include <cstddef>
 #include <cstdint>
 #include <string>
@@ -28,20 +30,17 @@ class SegmentBuilder {
   size_t memory_bytes() const { return finished_bytes_ + UnfinishedBytes(); }
 
  private:
+  // The postings of a term form a linked list in `entries_`.
   struct Entry {
-    uint64_t head;    // The first bytes after the prefix, for quick comparisons.
-    uint32_t prefix;  // Position in `prefixes_`.
-    uint32_t offset;  // Of the term in `terms_`.
-    uint32_t size;
     Posting posting;
+    uint32_t next = 0;  // 0 for the last one.
+  };
+  struct List {
+    uint32_t first;
+    uint32_t last;
   };
 
-  size_t UnfinishedBytes() const { return terms_.size() + entries_.size() * sizeof(Entry); }
-  std::string_view TermOf(const Entry& entry) const {
-    return {terms_.data() + entry.offset, entry.size};
-  }
-  // Compares the whole terms, with their prefixes.
-  int Compare(const Entry& a, const Entry& b) const;
+  size_t UnfinishedBytes() const { return term_bytes_ + entries_.size() * sizeof(Entry); }
   void EndSegment();
 
   const PostingValues values_;
@@ -50,8 +49,10 @@ class SegmentBuilder {
 
   NumberSet members_;
   Number number_ = 0;
-  std::vector<std::string> prefixes_;
-  std::string terms_;
+  std::string term_;  // The current point's prefix, and then the last term.
+  size_t prefix_size_ = 0;
+  absl::flat_hash_map<std::string, List> lists_;  // By the whole term, with its prefix.
+  size_t term_bytes_ = 0;                         // The memory of `lists_`.
   std::vector<Entry> entries_;
   size_t point_begin_ = 0;  // The current point's first entry.
 };
