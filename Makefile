@@ -21,6 +21,21 @@ build: ## build the release binary, build/release/vectron
 	@scripts/install-deps build
 	@scripts/build release vectron
 
+.PHONY: build-optimized test-optimized
+OPTIMIZED := build/release/vectron-optimized
+
+build-optimized: ## build the binary that is released, with an optimized RocksDB: build/release/vectron-optimized
+	@scripts/install-deps build optimized
+	@scripts/build release vectron_optimized
+
+test-optimized: build build-optimized ## run the Python tests on that binary, and let both builds read each other's files
+	@scripts/install-deps test
+	@scripts/build release
+	@scripts/test-environment $(VENV)
+	@VECTRON_BINARY=$(CURDIR)/$(OPTIMIZED) VECTRON_OTHER_BINARY=$(CURDIR)/build/release/vectron \
+	  $(VENV)/bin/python -m pytest -q tests/upgrade/other_build.py
+	@VECTRON_BINARY=$(CURDIR)/$(OPTIMIZED) $(VENV)/bin/python -m pytest -q -n $(TEST_JOBS) $(PYTEST_ARGS)
+
 test: ## install dependencies, build and run the tests; PYTEST_ARGS=<flags> for pytest
 	@scripts/install-deps build test
 	@scripts/build release
@@ -38,16 +53,16 @@ docs: $(if $(VECTRON_BINARY),,build) ## build the documentation site into build/
 	@scripts/test-environment $(VENV)
 	@PYTHONPATH=python $(VENV)/bin/python -m mkdocs build
 
-image: $(if $(VECTRON_BINARY),,build) ## build the container image build/vectron-image.tar; VECTRON_BINARY=<file> skips the compile
+image: $(if $(VECTRON_BINARY),,build-optimized) ## build the container image build/vectron-image.tar; VECTRON_BINARY=<file> skips the compile
 	@scripts/install-deps image
-	@deploy/build-image "$(or $(VECTRON_BINARY),build/release/vectron)" build/vectron-image.tar "$(IMAGE)"
+	@deploy/build-image "$(or $(VECTRON_BINARY),$(OPTIMIZED))" build/vectron-image.tar "$(IMAGE)"
 
 .PHONY: wheel test-wheel
 CHROOT ?= build/debian-13
 
-wheel: $(if $(VECTRON_BINARY),,build) ## build the wheels and the tarball into build/dist; VECTRON_BINARY=<file> skips the compile
+wheel: $(if $(VECTRON_BINARY),,build-optimized) ## build the wheels and the tarball into build/dist; VECTRON_BINARY=<file> skips the compile
 	@scripts/install-deps example
-	@deploy/build-wheel "$(or $(VECTRON_BINARY),build/release/vectron)" build/dist
+	@deploy/build-wheel "$(or $(VECTRON_BINARY),$(OPTIMIZED))" build/dist
 
 test-wheel: ## test the output of `make wheel` on a bare Debian 13 (needs root); CHROOT=<directory> to keep it elsewhere
 	@scripts/install-deps chroot
@@ -170,13 +185,13 @@ bench-change: build ## compare this build with the binary OLD=<file>, on the tex
 COMPARE_TOOLS ?= build/compare-tools
 COMPARE_RUN = "$(COMPARE_TOOLS)/venv/bin/python" bench/run
 
-compare: $(if $(VECTRON),,build) ## compare with Milvus, Weaviate and Qdrant; see docs/comparison.md
+compare: $(if $(VECTRON),,build-optimized) ## compare with Milvus, Weaviate and Qdrant; see docs/comparison.md
 	@scripts/install-deps build compare
 	@scripts/build release vectron-bench
 	@scripts/compare-environment "$(COMPARE_TOOLS)"
 	@$(COMPARE_RUN) compare --tools "$(COMPARE_TOOLS)" $(if $(DATA),--data "$(DATA)") \
 	  $(if $(filter 1,$(FULL)),--profile full) $(if $(filter 1,$(RELEASE)),--profile release) \
-	  $(if $(filter 1,$(RESUME)),--resume) $(if $(VECTRON),--binary "vectron=$(VECTRON)") \
+	  $(if $(filter 1,$(RESUME)),--resume) --binary "vectron=$(or $(VECTRON),$(OPTIMIZED))" \
 	  $(if $(WEAVIATE),--binary "weaviate=$(WEAVIATE)") $(if $(QDRANT),--binary "qdrant=$(QDRANT)") $(ARGS)
 
 SIFT_URL ?= ftp://ftp.irisa.fr/local/texmex/corpus/sift.tar.gz
@@ -190,12 +205,12 @@ build/sift:
 compare-sift: build/sift ## download SIFT-1M, and run the comparison of the README on it
 	@$(MAKE) --no-print-directory compare DATA=build/sift RELEASE=1
 
-compare-passages: $(if $(VECTRON),,build) ## compare on wide embeddings with text and filters; see docs/comparison.md
+compare-passages: $(if $(VECTRON),,build-optimized) ## compare on wide embeddings with text and filters; see docs/comparison.md
 	@scripts/install-deps compare
 	@scripts/compare-environment "$(COMPARE_TOOLS)"
 	@$(COMPARE_RUN) kernel_chunks "$(or $(DATA),build/kernel-chunks)" --rows $(or $(ROWS),300000) \
 	  --phases load,search,restart --recall 0.95 --lancedb --milvus "$(COMPARE_TOOLS)" \
-	  $(if $(VECTRON),--binary "$(VECTRON)") $(if $(WEAVIATE),--weaviate "$(WEAVIATE)") \
+	  --binary "$(or $(VECTRON),$(OPTIMIZED))" $(if $(WEAVIATE),--weaviate "$(WEAVIATE)") \
 	  $(if $(QDRANT),--qdrant "$(QDRANT)") $(ARGS)
 
 compare-publish: ## copy the last comparison, or RESULTS=<results.json>, into the docs; MERGE=1 keeps other results; PASSAGES=<files>
@@ -204,12 +219,12 @@ compare-publish: ## copy the last comparison, or RESULTS=<results.json>, into th
 	  $(if $(PASSAGES),--passages $(PASSAGES))
 
 .PHONY: vectordbbench
-vectordbbench: $(if $(VECTRON),,build) ## run VectorDBBench on the TEXMEX data set in DATA=<directory>
+vectordbbench: $(if $(VECTRON),,build-optimized) ## run VectorDBBench on the TEXMEX data set in DATA=<directory>
 	@scripts/install-deps example
 	@python3 -m venv build/vectordbbench
 	@build/vectordbbench/bin/pip install --quiet 'vectordb-bench[qdrant]==2.0.0'
 	@build/vectordbbench/bin/python bench/run vectordbbench "$(DATA)" \
-	  $(if $(VECTRON),--binary "$(VECTRON)") $(ARGS)
+	  --binary "$(or $(VECTRON),$(OPTIMIZED))" $(ARGS)
 
 format: ## format the C++ sources with clang-format and the Python sources with ruff
 	@git ls-files '*.cc' '*.h' | xargs clang-format-14 -i

@@ -4,7 +4,7 @@ WORKDIR /src
 COPY scripts/install-deps scripts/
 RUN scripts/install-deps build && apt-get install -y --no-install-recommends ca-certificates make
 COPY . .
-RUN make build && deploy/stage-rootfs build/release/vectron /rootfs
+RUN make build-optimized && deploy/stage-rootfs build/release/vectron-optimized /rootfs
 
 # deploy/build-image replaces this stage with one made from a local binary.
 FROM scratch AS rootfs

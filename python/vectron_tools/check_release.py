@@ -24,6 +24,7 @@ STEPS = {
     "wheel": ["wheel", "test-wheel"],
     "neon": ["neon"],
     "upgrade": ["test-upgrade"],
+    "optimized": ["test-optimized"],
     "kubernetes": ["test-kubernetes"],
     "disk-faults": ["test-disk-faults"],
     "elasticity": ["elasticity"],
