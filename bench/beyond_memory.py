@@ -55,18 +55,10 @@ class Corpus:
         return float(np.mean(np.array(scores) >= self.best_scores[number].min() - 1e-4))
 
 
-def varint(number):
-    return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + varint(number >> 7)
-
-
 def encode_points(first, rows):
-    """Encodes the points of a StoreVectorRequest, much faster than the protobuf library can."""
-
-    def field(number, content):
-        return bytes([number << 3 | 2]) + varint(len(content)) + content
-
+    """Encodes the points of a StoreVectorRequest."""
     return b"".join(
-        field(2, field(1, b"\x08" + varint(number)) + field(2, row.tobytes()))
+        native_api.field(2, native_api.id_field(number) + native_api.field(2, row.tobytes()))
         for number, row in enumerate(rows, first)
     )
 

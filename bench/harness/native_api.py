@@ -31,6 +31,28 @@ def encode(method, **fields):
     return message_factory.GetMessageClass(descriptor)(**fields).SerializeToString()
 
 
+def encode_message(type_name, **fields):
+    descriptor = _service().file.message_types_by_name[type_name]
+    return message_factory.GetMessageClass(descriptor)(**fields).SerializeToString()
+
+
+def _varint(number):
+    return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + _varint(number >> 7)
+
+
+def field(number, content):
+    """Encodes the bytes of a string, message or packed field. Fields can be concatenated.
+
+    For vectors, this is many times faster than the protobuf library, which takes lists of floats.
+    """
+    return bytes([number << 3 | 2]) + _varint(len(content)) + content
+
+
+def id_field(number):
+    """Encodes the `id` of a Point."""
+    return field(1, b"\x08" + _varint(number))
+
+
 def decode(method, response):
     descriptor = _service().methods_by_name[method].output_type
     return message_factory.GetMessageClass(descriptor).FromString(response)

@@ -114,24 +114,19 @@ class VectronEngine(Engine):
         if count != expected:
             raise BenchError(f"{self.name}: {collection} has {count} points instead of {expected}")
 
-    def _vectors(self, point):
-        dense = {"name": "dense", "values": point.vector.tolist()}
-        if self.has_text_index:
-            return [dense]
-        # An analysis that is set replaces the default one, so it has no stop words.
-        bm25 = {"average_length": self.workload.average_length, "analysis": {"stemmer": "none"}}
-        return [dense, {"name": "words", "bm25": bm25 | {"text": point.payload["text"]}}]
+    def _encode_point(self, point):
+        field = native_api.field
+        dense = field(1, b"dense") + field(2, point.vector.astype("<f4").tobytes())
+        encoded = native_api.id_field(point.id) + field(3, dense)
+        if not self.has_text_index:
+            # An analysis that is set replaces the default one, so it has no stop words.
+            bm25 = {"average_length": self.workload.average_length, "analysis": {"stemmer": "none"}}
+            words = {"name": "words", "bm25": bm25 | {"text": point.payload["text"]}}
+            encoded += native_api.encode_message("Point", vectors=[words])
+        return field(2, encoded + field(4, json.dumps(point.payload).encode()))
 
     def encode_points(self, points):
-        encoded = [
-            {
-                "id": {"number": point.id},
-                "vectors": self._vectors(point),
-                "payload": json.dumps(point.payload),
-            }
-            for point in points
-        ]
-        return native_api.encode("StoreVector", points=encoded)
+        return b"".join(map(self._encode_point, points))
 
     def store(self, collection, encoded_points):
         # Concatenating two protobuf messages merges them.
