@@ -336,7 +336,7 @@ int main(int argc, char** argv) {
       ->check(CLI::PositiveNumber);
   app.add_option("--seed", arguments.seed, "random seed for synthetic data");
   app.add_option("--quantization", arguments.quantization,
-                 "Vectron's quantization: sq8, rabitq4, rabitq2, rabitq1 or none");
+                 "Vectron's quantization: auto, sq8, rabitq4, rabitq2, rabitq1 or none");
   app.add_option("--json", arguments.json, "write the results to this JSON file");
   app.add_option("--checkpoint", arguments.checkpoint,
                  "time writing a Vectron checkpoint to this file and loading it");

@@ -49,7 +49,7 @@ void AddIngest(CLI::App* bench, int* exit_code) {
   struct Flags {
     IngestOptions options;
     std::string metric = "l2";
-    std::string quantization = "sq8";
+    std::string quantization = "auto";
     uint32_t m = static_cast<uint32_t>(model::IndexSettings().m());
     uint32_t ef_construction = static_cast<uint32_t>(model::IndexSettings().ef_construct());
     double retry_seconds = 0;
@@ -100,7 +100,7 @@ void AddIngest(CLI::App* bench, int* exit_code) {
       ->capture_default_str();
   command
       ->add_option("--quantization", flags->quantization,
-                   "vector quantization: sq8, rabitq4, rabitq2, rabitq1 or none")
+                   "vector quantization: auto, sq8, rabitq4, rabitq2, rabitq1 or none")
       ->capture_default_str();
   command->add_option("--m", flags->m, "HNSW parameter M: number of neighbors per point")
       ->capture_default_str();

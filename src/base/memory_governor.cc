@@ -219,12 +219,15 @@ MemoryGovernor::IndexBudget MemoryGovernor::MakeIndexBudget(TimePoint now) {
   // best one to replace afterwards.
   const uint64_t used = Above(UsedBytes(), caches_.evicted_bytes());
   const uint64_t needed = used + (now < unmet_until_ ? unmet_bytes_ : 0);
+  const uint64_t urgent_bytes = high_watermark_bytes_ / 2 + critical_bytes_ / 2;
   // With half of the spare memory left over, the faster index does not have to give way again soon.
   return {.excess_bytes = Above(needed, soft_limit_bytes()),
           .saving_bytes_min = ActiveTestConfig() != nullptr ? 0 : limit_bytes_ / kSavingDivisor,
           .spare_bytes = Above(soft_limit_bytes(), needed + reserved_bytes_) / 2,
+          .recoding_bytes_max = Above(critical_bytes_, used),
+          .recoding_bytes_safe = Above(urgent_bytes, used),
           .has_ended = needed + limit_bytes_ / kCancelMarginDivisor < soft_limit_bytes(),
-          .is_urgent = used >= high_watermark_bytes_ / 2 + critical_bytes_ / 2};
+          .is_urgent = used >= urgent_bytes};
 }
 
 void MemoryGovernor::Reclaim(Reclaimer& reclaimer, TimePoint now) {

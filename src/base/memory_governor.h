@@ -28,7 +28,8 @@ enum class MemoryNeed : uint8_t {
 // or more:
 //
 // - 72% is the *soft limit*. Caches may use the memory below it. Above it, the governor evicts
-//   caches, then unloads idle shards, and then has indexes replaced by smaller ones.
+//   caches, unloads idle shards, has codes narrowed, and at last has indexes replaced by smaller
+//   ones.
 // - 80% is the *high watermark*. Writes that add data wait or fail, unless indexes are being
 //   replaced.
 // - At 85%, an index that is being replaced is dropped at once, instead of serving until the end.
@@ -58,6 +59,10 @@ class MemoryGovernor {
     uint64_t saving_bytes_min = 0;
     // Faster indexes may take this much more memory.
     uint64_t spare_bytes = 0;
+    // New codes are made beside the old ones. They may take this much memory, and should be made
+    // before they would need more than the second value, which is smaller.
+    uint64_t recoding_bytes_max = 0;
+    uint64_t recoding_bytes_safe = UINT64_MAX;
     bool has_ended = false;  // The shortage is over, so replacements may be cancelled.
     bool is_urgent = false;  // The old indexes must be dropped before the new ones are built.
   };

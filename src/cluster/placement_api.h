@@ -451,6 +451,12 @@ inline void FillStats(const ShardStats& stats, v1::Stats* out) {
     const auto& listed = out->ivf_fields();
     if (std::find(listed.begin(), listed.end(), name) == listed.end()) out->add_ivf_fields(name);
   }
+  for (const FieldCodes& codes : stats.codes) {
+    v1::Stats::Codes* const added = out->add_codes();
+    added->set_field(codes.field);
+    added->set_bits(codes.bits);
+    added->set_reason(codes.reason);
+  }
 }
 
 // Writes the members "reshardings" and "advice", for the REST API and the command line alike.

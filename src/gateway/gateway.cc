@@ -63,6 +63,24 @@ void ChooseAnalyzer(const PayloadSchema& schema, const std::string& field, Clust
   text->keeps_symbols = text->tokenizer == Tokenizer::kAuto && IsEnabled(kSymbolTerms, version);
 }
 
+// Until all nodes support automatic quantization, a new field gets the default of version 2.0. If
+// the client has asked for it, the placement driver refuses the request.
+void LimitQuantization(const cluster::ClusterMapPtr& map, const CollectionConfig& before,
+                       cluster::CollectionSettings* settings) {
+  if (map == nullptr || IsEnabled(kAutoQuantization, map->cluster_version)) return;
+  const auto& declared = settings->attributes.declared;
+  if (declared.quantization_config().has_automatic()) return;
+  for (VectorConfig& vector : settings->config.vectors) {
+    const auto own = declared.fields().find(vector.name);
+    if (own != declared.fields().end() && own->second.quantization_config().has_automatic())
+      continue;
+    if (vector.quantization == Quantization::kAuto &&
+        FindVectorField(before.vectors, vector.name) == nullptr) {
+      vector.quantization = Quantization::kSq8;
+    }
+  }
+}
+
 class GatewayImpl final : public Gateway {
  public:
   explicit GatewayImpl(GatewayOptions options) : core_(std::move(options)) {
@@ -499,6 +517,7 @@ class GatewayImpl final : public Gateway {
     Status status = ValidateCollectionConfig(settings.config);
     if (status.ok()) status = ValidateNewCollectionName(settings.config.name);
     if (!status.ok()) return done(std::move(status));
+    LimitQuantization(core_.routing().Map(), {}, &settings);
     core_.placement().CreateCollection(
         std::move(settings), deadline,
         [this, deadline, done = std::move(done)](StatusOr<cluster::CollectionInfo> info) mutable {
@@ -513,8 +532,9 @@ class GatewayImpl final : public Gateway {
     Status status = NormalizeClusterChange(&change);
     if (!status.ok()) return done(std::move(status));
     if (index != nullptr) return SetPayloadIndex(std::move(*index), deadline, std::move(done));
-    const auto* const settings = std::get_if<cluster::ChangeSettings>(&change);
+    auto* const settings = std::get_if<cluster::ChangeSettings>(&change);
     if (settings == nullptr) return SendClusterChange(std::move(change), deadline, std::move(done));
+    LimitQuantization(core_.routing().Map(), settings->from.config, &settings->to);
     CheckExpiryChange(&core_, *settings, deadline,
                       [this, checked = cluster::ChangeSettings{settings->from, settings->to},
                        deadline, done = std::move(done)](const StatusOr<bool>& allowed) mutable {

@@ -628,6 +628,16 @@ void StatsOperation::Finish(Core&, const std::vector<Part<StatsOperation>*>& par
     for (const DerivedCount& count : stats.derived_counts)
       report.stats.derived_counts.push_back(count);
     report.stats.points_hash += stats.points_hash;
+    for (const FieldCodes& codes : stats.codes) {
+      std::vector<FieldCodes>& all = report.stats.codes;
+      const auto same = std::find_if(all.begin(), all.end(),
+                                     [&](const auto& other) { return other.field == codes.field; });
+      if (same == all.end()) {
+        all.push_back(codes);
+      } else if (codes.bits < same->bits) {
+        *same = codes;
+      }
+    }
   }
   done_(std::move(report));
 }

@@ -53,6 +53,7 @@ vectron_library(vectron_index
     hnsw/unindexed_queue.cc
     hnsw/vector_space.cc
     hnsw/vector_store.cc
+    hnsw/width_choice.cc
     index.cc
     ivf/ivf_codes.cc
     ivf/ivf_files.cc
@@ -122,6 +123,7 @@ vectron_test(index_test
     hnsw/search/search_plan_test.cc
     hnsw/search/search_test.cc
     hnsw/vectors_on_disk_test.cc
+    hnsw/width_choice_test.cc
     ivf/ivf_test.cc
     kernels/kernels_test.cc
     multi/multivector_set_test.cc

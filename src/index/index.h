@@ -52,6 +52,7 @@ class IndexContext {
   std::shared_ptr<PageCache> elastic_pages;
   CheckpointPolicy::Options checkpoints;
   uint64_t checkpoint_bytes_per_second_max = 0;  // 0 means unlimited.
+  std::atomic<double> collection_share{1};       // The shard's share of the hash space.
   std::atomic<bool> is_closing{false};           // Long work stops early once this is set.
 };
 
@@ -134,6 +135,18 @@ struct IndexStats {
   bool has_many_deleted = false;
 };
 
+// The codes of an index that chooses their width by itself (ADR 110). All sizes are estimates.
+struct CodeWidth {
+  uint32_t bits = 0;             // Per dimension. 0 if the index has no such choice.
+  std::string_view reason = {};  // See Stats.Codes in vectron.proto. Empty before Load.
+  uint64_t saved_bytes = 0;      // What these codes save against the widest.
+  // What the narrowest codes would save against these, and if that is not 0, what they would take.
+  uint64_t narrowable_bytes = 0;
+  uint64_t narrowest_code_bytes = 0;
+  uint64_t wider_code_bytes = 0;  // What the codes of Index::WidenCodes would take, or 0.
+  bool is_narrowing = false;      // Narrower codes are being made for lack of memory.
+};
+
 // One index of a shard: of a vector field, or of the payloads. This is the only interface between a
 // shard and the kinds of index, which index/factory.h lists.
 //
@@ -212,6 +225,15 @@ class Index : public std::enable_shared_from_this<Index> {
   virtual IndexStats Stats() const = 0;
   // Returns the memory that the index will require once it is current, with `count` vectors.
   virtual uint64_t ExpectedBytes(uint64_t /*count*/) const { return 0; }
+
+  // Describes the codes of the index with `count` vectors.
+  virtual CodeWidth WidthOfCodes(uint64_t /*count*/) const { return {}; }
+  // Limits the width of the codes for lack of memory, and returns false if it cannot. Before Load,
+  // this halves the width. Afterwards, Optimize makes the new codes beside the old ones, so this
+  // chooses the narrowest, and reserves their memory.
+  virtual bool NarrowCodes() { return false; }
+  // Doubles that limit, if it keeps the index from the width that suits its vectors.
+  virtual bool WidenCodes() { return false; }
 
   // Returns the error if one of the index's own files could not be read. The shard then replaces
   // the index.

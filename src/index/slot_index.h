@@ -73,8 +73,11 @@ class SlotIndex : public Index, private Index::Reader {
   // Completes the loading of a checkpoint. After an error, the index is built from the store.
   virtual Status FinishLoad(const FieldVectors&) { return OkStatus(); }
 
+  bool is_loaded() const { return is_loaded_; }
   Structure& structure() const { return *structure_; }
   uint64_t file_bytes() const { return file_bytes_; }
+  // Call when the checkpoint has become as outdated as if every vector had changed.
+  void MarkAllChanged() { change_count_ += structure_->Stats().live_count; }
   // Deletes the vector in `slot`, unless that is kNoSlot. For the writer.
   void Delete(Slot slot) {
     if (slot == kNoSlot) return;
@@ -155,7 +158,7 @@ Status SlotIndex<Structure>::LoadCheckpoint(const std::shared_ptr<const FieldVec
 
   std::vector<std::pair<Number, Slot>> labeled;
   structure_->ForEachLive([&](Slot slot, uint64_t label) { labeled.emplace_back(label, slot); });
-  std::sort(labeled.begin(), labeled.end());
+  if (!std::is_sorted(labeled.begin(), labeled.end())) std::sort(labeled.begin(), labeled.end());
   Number previous = 0;
   for (const auto& [number, slot] : labeled) {
     if (std::exchange(previous, number) != number && number < cursor && live.Contains(number)) {

@@ -145,6 +145,8 @@ std::string_view QuantizationName(Quantization value) {
       return "rabitq2";
     case Quantization::kRabitq4:
       return "rabitq4";
+    case Quantization::kAuto:
+      return "auto";
   }
   return "unknown";
 }
@@ -153,6 +155,7 @@ uint32_t BitsPerDimension(Quantization value) {
   switch (value) {
     case Quantization::kNone:
       break;
+    case Quantization::kAuto:
     case Quantization::kSq8:
       return 8;
     case Quantization::kRabitq1:
@@ -181,8 +184,8 @@ StatusOr<Quantization> QuantizationFromName(std::string_view name) {
   for (Quantization value : kQuantizations) {
     if (name == QuantizationName(value)) return value;
   }
-  return InvalidArgument(
-      fmt::format("quantization '{}' is not one of none, sq8, rabitq1, rabitq2, rabitq4", name));
+  return InvalidArgument(fmt::format(
+      "quantization '{}' is not one of auto, none, sq8, rabitq1, rabitq2, rabitq4", name));
 }
 
 Status ValidateCollectionName(std::string_view name) {
@@ -289,6 +292,16 @@ VectorConfig WithIndexSettings(VectorConfig current, const VectorConfig& desired
   current.quantization = desired.quantization;
   CopyIndexSettings(model::SettingOptions::REBUILD, desired.index, &current.index);
   return current;
+}
+
+VectorConfig WithDefaultQuantization(VectorConfig config) {
+  if (config.kind == VectorKind::kDense) config.quantization = Quantization::kAuto;
+  return config;
+}
+
+Quantization GraphQuantizationOf(const VectorConfig& config) {
+  if (config.on_disk && config.quantization == Quantization::kNone) return Quantization::kSq8;
+  return EffectiveQuantization(config.quantization, config.metric, config.dimension);
 }
 
 std::string_view IndexReasonOf(const VectorConfig& config, bool has_ivf) {

@@ -35,12 +35,15 @@ enum class Quantization : uint8_t {
   kRabitq1 = 3,
   kRabitq2 = 4,
   kRabitq4 = 5,
+  // Each replica chooses one of the four kinds of codes from its vectors and its memory (ADR 110).
+  kAuto = 6,
 };
-inline constexpr Quantization kQuantizations[] = {Quantization::kNone, Quantization::kSq8,
+inline constexpr Quantization kQuantizations[] = {Quantization::kNone,    Quantization::kSq8,
                                                   Quantization::kRabitq1, Quantization::kRabitq2,
-                                                  Quantization::kRabitq4};
+                                                  Quantization::kRabitq4, Quantization::kAuto};
 
-// Returns the number of bits per dimension that graph search uses: 32, 8, 4, 2 or 1.
+// Returns the number of bits per dimension that graph search uses: 32, 8, 4, 2 or 1. For kAuto, it
+// returns the most that the index may choose.
 uint32_t BitsPerDimension(Quantization value);
 inline bool IsLowBit(Quantization value) { return BitsPerDimension(value) < 8; }
 // Returns the quantization that an index uses when `requested` is configured. Low-bit quantization
@@ -77,6 +80,8 @@ struct VectorConfig {
   std::string name;        // Empty for the default vector field, which is dense.
   uint32_t dimension = 0;  // 0 for sparse vectors.
   Metric metric = Metric::kL2;
+  // The APIs make kAuto the default of a dense field. The default here is part of the definitions
+  // of the indexes that have no such codes, so it must not change.
   Quantization quantization = Quantization::kSq8;
   model::IndexSettings index;
   VectorKind kind = VectorKind::kDense;
@@ -111,6 +116,11 @@ bool IsSameVectorSpace(const VectorConfig& a, const VectorConfig& b);
 // Returns a copy of `current` whose index build settings are taken from `desired`. Sparse
 // vector fields have no such settings.
 VectorConfig WithIndexSettings(VectorConfig current, const VectorConfig& desired);
+// Returns `config` with the quantization that a new field gets unless the client chooses one.
+VectorConfig WithDefaultQuantization(VectorConfig config);
+// Returns the quantization that the graph of a dense field uses. See EffectiveQuantization. An
+// `on_disk` field always has codes, or else each step of a search would read from the disk.
+Quantization GraphQuantizationOf(const VectorConfig& config);
 // Whether an IVF index can serve the field (ADR 96). Its codes estimate only inner products.
 inline bool SupportsIvf(const VectorConfig& config) {
   return config.kind == VectorKind::kDense && config.metric != Metric::kManhattan;

@@ -419,6 +419,13 @@ struct DerivedCount {
   uint64_t count = 0;
 };
 
+// The codes that the graph of a field with Quantization::kAuto uses.
+struct FieldCodes {
+  std::string field;
+  uint32_t bits = 0;   // Per dimension.
+  std::string reason;  // See Stats.Codes in vectron.proto.
+};
+
 struct ShardStats {
   uint64_t point_count = 0;
   uint64_t indexed_vector_count = 0;    // Vectors in the graph, summed over all vector fields.
@@ -440,6 +447,8 @@ struct ShardStats {
   std::vector<DerivedCount> derived_counts = {};
   // Changes with the points, and is equal on all replicas. 0 without derived fields.
   uint64_t points_hash = 0;
+  // In a sum, each field has the entry of the shard with the fewest bits.
+  std::vector<FieldCodes> codes = {};
 };
 
 }  // namespace vectron

@@ -44,7 +44,7 @@ std::optional<VectorConfig> DecodeVectorConfig(const internal::VectorField& mess
   StatusOr<TextSource> source = TextSource::Make({message.source().begin(), message.source().end()},
                                                  message.source_template());
   if (!source.ok() || !IsFromOneTo(message.metric(), Metric::kManhattan) ||
-      !IsFromOneTo(message.quantization(), Quantization::kRabitq4) ||
+      !IsFromOneTo(message.quantization(), Quantization::kAuto) ||
       (message.kind() != 0 && !IsFromOneTo(message.kind(), VectorKind::kMulti))) {
     return std::nullopt;
   }

@@ -1251,8 +1251,11 @@ Status CollectionExistsError(const CollectionConfig& config, const CollectionCon
 }
 
 Status RequireIndexSettings(const cluster::CollectionSettings& settings, const Catalog& catalog) {
-  for (const VectorConfig& vector : settings.config.vectors)
+  for (const VectorConfig& vector : settings.config.vectors) {
     VECTRON_RETURN_IF_ERROR(RequireSettings(vector.index, catalog.cluster_version));
+    if (vector.quantization == Quantization::kAuto)
+      VECTRON_RETURN_IF_ERROR(RequireFeature(kAutoQuantization, catalog.cluster_version));
+  }
   if (HasDerivedFields(settings.config.vectors))
     VECTRON_RETURN_IF_ERROR(RequireFeature(kDerivedVectors, catalog.cluster_version));
   return RequireSettings(settings.attributes.declared.hnsw_config(), catalog.cluster_version);

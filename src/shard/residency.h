@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 
 #include "base/clock.h"
@@ -33,9 +34,12 @@ struct ShardUsage {
   bool has_vectors_in_memory = false;  // A search reads none from the store.
 };
 
-// Which kind of index a replica should use for the fields whose settings leave that open (ADR 96).
+// Which kind of index (ADR 96) and which codes (ADR 110) a replica should use for the fields whose
+// settings leave that open. The values are in the order of falling size.
 enum class IndexSize : uint8_t {
   kFastest,
+  kWiderCodes,  // See index::Index::WidenCodes. The indexes keep their kind, as for the next value.
+  kNarrowestCodes,
   kSmallest,  // The old indexes serve until the new ones are built.
   // The old indexes are dropped first. That frees their memory, but searches have to wait.
   kSmallestAtOnce,
@@ -47,6 +51,10 @@ struct IndexSizes {
     memory_bytes += other.memory_bytes;
     shrinkable_bytes += other.shrinkable_bytes;
     growth_bytes += other.growth_bytes;
+    narrowable_bytes += other.narrowable_bytes;
+    narrowest_code_bytes = std::max(narrowest_code_bytes, other.narrowest_code_bytes);
+    wider_code_bytes += other.wider_code_bytes;
+    is_narrowing |= other.is_narrowing;
     is_shrinking |= other.is_shrinking;
     is_growing |= other.is_growing;
     return *this;
@@ -55,8 +63,14 @@ struct IndexSizes {
   uint64_t memory_bytes = 0;
   uint64_t shrinkable_bytes = 0;  // What IndexSize::kSmallest would save.
   uint64_t growth_bytes = 0;      // What IndexSize::kFastest would add.
-  bool is_shrinking = false;      // A smaller kind of index is being built.
-  bool is_growing = false;        // A faster kind of index is being built.
+  // See index::CodeWidth for these. Indexes can be narrowed one after another, so a sum has the
+  // largest `narrowest_code_bytes`.
+  uint64_t narrowable_bytes = 0;
+  uint64_t narrowest_code_bytes = 0;
+  uint64_t wider_code_bytes = 0;
+  bool is_narrowing = false;
+  bool is_shrinking = false;  // A smaller kind of index is being built.
+  bool is_growing = false;    // A faster kind of index is being built.
 };
 
 }  // namespace vectron::shard

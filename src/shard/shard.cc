@@ -289,6 +289,7 @@ Status Shard::SetIndexSize(IndexSize size) {
   // An indexer that lacks memory calls the reclaimer, which calls this. If that woke the indexer
   // each time, the two would never rest.
   if (now.state->indexes.members() != before) indexer_.Wake();
+  if (size == IndexSize::kNarrowestCodes) StartOptimizing();
   return status;
 }
 

@@ -57,6 +57,8 @@ StatusOr<SavedSummary> DecodeSummary(std::string_view file, const std::string& p
   summary.stats.index_bytes = message.index_bytes();
   summary.stats.shrinkable_index_bytes = message.shrinkable_index_bytes();
   summary.stats.store_bytes = message.disk_bytes();
+  for (const auto& codes : message.codes())
+    summary.stats.codes.push_back({codes.field(), codes.bits(), codes.reason()});
   summary.store = {message.store_disk_bytes(), message.store_blob_bytes(),
                    message.store_blob_garbage_bytes()};
   summary.indexes_key = message.indexes_key();
@@ -92,6 +94,12 @@ Status SaveSummary(const ShardSummary& summary, const std::string& path) {
   message.set_index_bytes(summary.stats.index_bytes);
   message.set_shrinkable_index_bytes(summary.stats.shrinkable_index_bytes);
   message.set_disk_bytes(summary.stats.store_bytes);
+  for (const FieldCodes& codes : summary.stats.codes) {
+    internal::ShardSummary::Codes* const entry = message.add_codes();
+    entry->set_field(codes.field);
+    entry->set_bits(codes.bits);
+    entry->set_reason(codes.reason);
+  }
   message.set_store_disk_bytes(summary.store.disk_bytes);
   message.set_store_blob_bytes(summary.store.blob_bytes);
   message.set_store_blob_garbage_bytes(summary.store.blob_garbage_bytes);

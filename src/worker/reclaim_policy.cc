@@ -17,6 +17,41 @@ constexpr std::chrono::seconds kBackgroundIdleTime{2};
 constexpr std::chrono::milliseconds kIdleTimeMin{200};
 constexpr uint64_t kIndexBytesPerIdleSecond = 32 << 20;
 
+// Returns the positions in `collections`, from the largest `saving` to the smallest.
+std::vector<size_t> OrderBy(std::span<const shard::IndexSizes> collections,
+                            uint64_t shard::IndexSizes::*saving) {
+  std::vector<size_t> order(collections.size());
+  std::iota(order.begin(), order.end(), 0);
+  std::stable_sort(order.begin(), order.end(), [&](size_t a, size_t b) {
+    return collections[a].*saving > collections[b].*saving;
+  });
+  return order;
+}
+
+// Chooses the collections whose codes become narrower, and returns whether there are any. It
+// chooses none if they could not free `excess_bytes` together.
+bool ChooseNarrowerCodes(std::span<const shard::IndexSizes> collections,
+                         const MemoryGovernor::IndexBudget& budget, uint64_t excess_bytes,
+                         std::vector<std::optional<shard::IndexSize>>* choices) {
+  const bool is_under_way = std::any_of(collections.begin(), collections.end(),
+                                        [](const auto& sizes) { return sizes.is_narrowing; });
+  std::vector<size_t> chosen;
+  for (const size_t i : OrderBy(collections, &shard::IndexSizes::narrowable_bytes)) {
+    const shard::IndexSizes& sizes = collections[i];
+    // The new codes add to the usage until they are complete, so only then can more be decided.
+    const bool is_due = excess_bytes > 0 || sizes.narrowest_code_bytes > budget.recoding_bytes_safe;
+    const bool starts = !is_under_way && is_due && sizes.narrowable_bytes > 0 &&
+                        !sizes.is_shrinking &&
+                        sizes.narrowest_code_bytes < budget.recoding_bytes_max;
+    if (!starts && !sizes.is_narrowing) continue;
+    chosen.push_back(i);
+    excess_bytes -= std::min(excess_bytes, sizes.narrowable_bytes);
+  }
+  if (excess_bytes > 0 && !is_under_way) return false;
+  for (const size_t i : chosen) (*choices)[i] = shard::IndexSize::kNarrowestCodes;
+  return !chosen.empty();
+}
+
 }  // namespace
 
 bool UnloadCandidate::ShouldLeave(MemoryGovernor::Shortage shortage) const {
@@ -78,14 +113,11 @@ std::vector<std::optional<shard::IndexSize>> ChooseIndexSizes(
   }
   if (possible_bytes < budget.saving_bytes_min) excess_bytes = 0;
 
-  std::vector<size_t> order(collections.size());
-  std::iota(order.begin(), order.end(), 0);
-  std::stable_sort(order.begin(), order.end(), [&](size_t a, size_t b) {
-    return collections[a].shrinkable_bytes > collections[b].shrinkable_bytes;
-  });
-  const IndexSize smallest = budget.is_urgent ? IndexSize::kSmallestAtOnce : IndexSize::kSmallest;
   std::vector<std::optional<IndexSize>> choices(collections.size());
-  for (const size_t i : order) {
+  if (ChooseNarrowerCodes(collections, budget, excess_bytes, &choices)) return choices;
+
+  const IndexSize smallest = budget.is_urgent ? IndexSize::kSmallestAtOnce : IndexSize::kSmallest;
+  for (const size_t i : OrderBy(collections, &shard::IndexSizes::shrinkable_bytes)) {
     const shard::IndexSizes& sizes = collections[i];
     const bool has_shrunk = sizes.growth_bytes > 0;
     if (sizes.is_shrinking) {
@@ -98,6 +130,9 @@ std::vector<std::optional<shard::IndexSize>> ChooseIndexSizes(
     } else if (has_shrunk || (excess_bytes > 0 && sizes.shrinkable_bytes >= saving_bytes_min)) {
       choices[i] = smallest;
       excess_bytes -= std::min(excess_bytes, sizes.shrinkable_bytes);
+    } else if (sizes.wider_code_bytes > 0 && sizes.wider_code_bytes <= spare_bytes) {
+      choices[i] = IndexSize::kWiderCodes;
+      spare_bytes -= sizes.wider_code_bytes;
     }
   }
   return choices;

@@ -46,7 +46,8 @@ std::vector<UnloadCandidate> ListUnloadCandidates(std::span<const ShardUse> shar
 // Chooses the size of each collection's indexes (ADR 96). `collections` has the sum over each one's
 // shards on this node. A result of nullopt means that they stay as they are.
 //
-// The collections that can save the most shrink first, and one that saves less than
+// If narrower codes can end a shortage, graphs get those and keep their links. Only otherwise are
+// they replaced. The collections that can save the most shrink first, and one that saves less than
 // `saving_bytes_min` never does. All shards of a collection follow, including those that appear
 // later. Otherwise the rest would keep the memory nearly full, and leave no cache for the smaller
 // indexes.

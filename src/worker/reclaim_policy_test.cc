@@ -73,6 +73,35 @@ TEST(IndexSizePolicyTest, TheLargestCollectionsShrinkUntilTheExcessIsCovered) {
               ElementsAre(kUnchanged, kUnchanged, kUnchanged));
 }
 
+TEST(IndexSizePolicyTest, GraphsGetNarrowerCodesBeforeAnyIsReplaced) {
+  constexpr auto kNarrowest = IndexSize::kNarrowestCodes;
+  std::vector<shard::IndexSizes> sizes = {
+      {.shrinkable_bytes = 100, .narrowable_bytes = 20, .narrowest_code_bytes = 25},
+      {.shrinkable_bytes = 80, .narrowable_bytes = 60, .narrowest_code_bytes = 10}};
+  EXPECT_THAT(Choose(sizes, {.excess_bytes = 60, .recoding_bytes_max = 30}),
+              ElementsAre(kUnchanged, kNarrowest));
+  EXPECT_THAT(Choose(sizes, {.excess_bytes = 80, .recoding_bytes_max = 30}),
+              ElementsAre(kNarrowest, kNarrowest));
+  // Narrower codes would not be enough, or there is no room to make them.
+  EXPECT_THAT(Choose(sizes, {.excess_bytes = 90, .recoding_bytes_max = 30}),
+              ElementsAre(IndexSize::kSmallest, kUnchanged));
+  EXPECT_THAT(Choose(sizes, {.excess_bytes = 60, .recoding_bytes_max = 5}),
+              ElementsAre(IndexSize::kSmallest, kUnchanged));
+  // Codes are narrowed before the shortage if there would be no room for that later.
+  EXPECT_THAT(Choose(sizes, {.recoding_bytes_max = 30, .recoding_bytes_safe = 20}),
+              ElementsAre(kNarrowest, kUnchanged));
+  // The new codes themselves must not cause a replacement.
+  sizes[1].is_narrowing = true;
+  EXPECT_THAT(Choose(sizes, {.excess_bytes = 90, .is_urgent = true}),
+              ElementsAre(kUnchanged, kNarrowest));
+}
+
+TEST(IndexSizePolicyTest, CodesWidenWhenTheNewOnesFitBesideTheOld) {
+  const std::vector<shard::IndexSizes> sizes = {{.wider_code_bytes = 50}, {.wider_code_bytes = 50}};
+  EXPECT_THAT(Choose(sizes, {.spare_bytes = 49}), ElementsAre(kUnchanged, kUnchanged));
+  EXPECT_THAT(Choose(sizes, {.spare_bytes = 99}), ElementsAre(IndexSize::kWiderCodes, kUnchanged));
+}
+
 TEST(IndexSizePolicyTest, AReplacementInProgressCountsAndIsCancelledOnlyBeforeAShardHasSwitched) {
   std::vector<shard::IndexSizes> sizes = {{.shrinkable_bytes = 50, .is_shrinking = true},
                                           {.shrinkable_bytes = 100}};

@@ -105,14 +105,16 @@ ShardReclaimer::Outcome ShardReclaimer::ResizeIndexes(const MemoryGovernor::Inde
   Outcome outcome;
   for (const auto& [name, i] : positions) {
     const shard::IndexSizes& sizes = collections[i];
-    if (choices[i].value_or(shard::IndexSize::kFastest) == shard::IndexSize::kFastest ||
-        sizes.shrinkable_bytes == 0) {
-      continue;
-    }
+    const shard::IndexSize size = choices[i].value_or(shard::IndexSize::kFastest);
+    if (size < shard::IndexSize::kNarrowestCodes) continue;
+    const bool narrows = size == shard::IndexSize::kNarrowestCodes;
+    const uint64_t saved_bytes = narrows ? sizes.narrowable_bytes : sizes.shrinkable_bytes;
+    if (saved_bytes == 0) continue;
     outcome.is_shrinking = true;
-    if (sizes.is_shrinking) continue;
-    VECTRON_LOG_WARN("collection '{}': memory is short; building smaller indexes to free {} MiB",
-                     name, sizes.shrinkable_bytes >> 20);
+    if (sizes.is_shrinking || sizes.is_narrowing) continue;
+    VECTRON_LOG_WARN("collection '{}': memory is short; {} to free {} MiB", name,
+                     narrows ? "narrowing the codes" : "building smaller indexes",
+                     saved_bytes >> 20);
   }
   std::vector<uint64_t> reclaimable(uses.size());
   for (size_t i = 0; i < uses.size(); ++i) {

@@ -30,16 +30,17 @@ class Collection:
         """
         request = self.messages.GetCollectionRequest(name="c")
         config = self.call("GET")["config"]
-        bits = {"QUANTIZATION_NONE": 32, "QUANTIZATION_SQ8": 8, "QUANTIZATION_RABITQ1": 1}
+        bits = {"NONE": 32, "SQ8": 8, "RABITQ1": 1, "AUTO": "auto"}
         actual, shown = {}, {}
         for field in self.stub.GetCollection(request, timeout=60).collection.config.vectors:
-            quantization = self.messages.Quantization.Name(field.quantization)
+            quantization = self.messages.Quantization.Name(field.quantization).split("_")[1]
             actual[field.name] = (field.hnsw.m, bits[quantization], field.on_disk)
+        unset = config.get("quantization", "Auto")
         for name, own in config["params"]["vectors"].items():
-            [kind] = own.get("quantization_config") or config["quantization_config"] or ["none"]
+            [kind] = own.get("quantization_config") or config["quantization_config"] or [unset]
             shown[name] = (
                 (config["hnsw_config"] | own.get("hnsw_config", {}))["m"],
-                {"none": 32, "scalar": 8, "binary": 1}[kind],
+                {"Disabled": 32, "Auto": "auto", "scalar": 8, "binary": 1}[kind],
                 own["memory"] == "cold" if "memory" in own else own.get("on_disk", False),
             )
         assert shown == actual
@@ -57,7 +58,7 @@ def test_a_field_uses_its_own_index_settings_or_else_the_collections(collection)
     own = PLAIN | {"quantization_config": BINARY, "hnsw_config": {"m": 4}}
     collection.call("PUT", body={"vectors": {"own": own}, "hnsw_config": {"m": 32}})
     collection.call("PUT", "/vectors/new", {"dense": PLAIN})
-    assert collection.in_effect() == {"own": (4, 1, False), "new": (32, 8, False)}
+    assert collection.in_effect() == {"own": (4, 1, False), "new": (32, "auto", False)}
     collection.call("PATCH", body={"quantization_config": "Disabled", "hnsw_config": {"m": 24}})
     assert collection.in_effect() == {"own": (4, 1, False), "new": (24, 32, False)}
 
@@ -78,15 +79,15 @@ def test_a_change_through_the_native_api_counts_as_the_fields_own(collection):
     request = collection.messages.ChangeCollectionRequest(name="c", vectors=[change])
     collection.stub.ChangeCollection(request, timeout=60)
     collection.call("PATCH", body={"hnsw_config": {"m": 24}})
-    assert collection.in_effect() == {"a": (48, 8, True), "b": (24, 8, False)}
+    assert collection.in_effect() == {"a": (48, "auto", True), "b": (24, "auto", False)}
 
 
 def test_cold_memory_keeps_vectors_on_disk(collection):
     collection.call("PUT", body={"vectors": {"": PLAIN | {"memory": "cold", "on_disk": False}}})
-    assert collection.in_effect() == {"": (16, 8, True)}
+    assert collection.in_effect() == {"": (16, "auto", True)}
     for change, on_disk in [({"on_disk": False}, False), ({"memory": "cold"}, True)]:
         collection.call("PATCH", body={"vectors": {"": change}})
-        assert collection.in_effect() == {"": (16, 8, on_disk)}
+        assert collection.in_effect() == {"": (16, "auto", on_disk)}
 
 
 def create_strict(collection, **limits):

@@ -1,15 +1,17 @@
-"""The original vectors are a cache: a collection may have more of them than fit into memory."""
+"""A graph needs only its links and codes in memory, and chooses the width of those (ADR 110)."""
 
 import grpc
 import numpy
 import pytest
+from google.protobuf.wrappers_pb2 import BytesValue
 
 from vectron_tools.polling import wait_until
 from vectron_tools.vectron_process import SMALL_THRESHOLDS
 
 MIB = 1 << 20
 PATH = "/collections/c"
-BATCH = 250
+BATCH = 100
+EIGHT_BITS = {"scalar": {"type": "int8"}}
 SLOW = {"timeout_s": 600, "interval_s": 0.2}
 
 
@@ -20,14 +22,28 @@ def make_rows(count, dimension, seed):
     return rows / numpy.linalg.norm(rows, axis=1, keepdims=True)
 
 
-def load(server, grpc_api, rows):
-    """Creates a collection that keeps its graph. Retries writes while the node is overloaded."""
-    v1 = grpc_api.messages
+def load(server, grpc_api, rows, quantization=EIGHT_BITS):
+    """Creates and fills a collection that keeps its graph."""
     vectors = {"size": rows.shape[1], "distance": "Cosine"}
     graph = {"kind": "hnsw", "m": 8, "ef_construct": 32}  # These rows need no better one.
-    server.call("PUT", PATH, {"vectors": vectors, "hnsw_config": graph})
+    server.call(
+        "PUT", PATH, {"vectors": vectors, "hnsw_config": graph, "quantization_config": quantization}
+    )
+    store(server, grpc_api, rows)
 
-    def store(request):
+
+def store(server, grpc_api, rows):
+    """Retries writes while the node is overloaded, and waits for the index."""
+    v1 = grpc_api.messages
+
+    def point_of(number):
+        # A packed field has the encoding of bytes, which spares converting each float.
+        packed = BytesValue(value=rows[number].astype("<f4").tobytes()).SerializeToString()
+        point = v1.Point.FromString(bytes([v1.Point.VECTOR_FIELD_NUMBER << 3 | 2]) + packed[1:])
+        point.id.number = number
+        return point
+
+    def send(request):
         try:
             return stub.StoreVector(request, timeout=120) is not None
         except grpc.RpcError as error:
@@ -37,12 +53,9 @@ def load(server, grpc_api, rows):
     with grpc.insecure_channel(server.grpc_address) as channel:
         stub = grpc_api.stub(channel)
         for first in range(0, len(rows), BATCH):
-            points = [
-                v1.Point(id=v1.PointId(number=first + i), vector=row)
-                for i, row in enumerate(rows[first : first + BATCH].tolist())
-            ]
+            points = [point_of(i) for i in range(first, min(first + BATCH, len(rows)))]
             request = v1.StoreVectorRequest(collection="c", points=points)
-            wait_until(lambda request=request: store(request), "an accepted write", **SLOW)
+            wait_until(lambda request=request: send(request), "an accepted write", **SLOW)
     wait_until(lambda: server.call("GET", PATH)["status"] == "green", "the index", **SLOW)
 
 
@@ -94,3 +107,64 @@ def test_results_are_exact_while_vectors_are_evicted_and_read_again(make_server,
     wait_until(lambda: check_searches(server, rows, 5) == 0, "a full cache")
     wait_until(lambda: check_searches(server, rows, 5) > 0, "an eviction")
     wait_until(lambda: check_searches(server, rows, 5) == 0, "a full cache")
+
+
+def codes_of(server):
+    index = server.call("GET", PATH)["vector_indexes"][""]
+    assert index["kind"] == "hnsw"
+    return index["codes"]["bits"], index["codes"]["reason"]
+
+
+def test_default_codes_follow_the_vectors_and_a_setting_wins(make_server, grpc_api):
+    rows = make_rows(1_500, 512, seed=1)
+    server = make_server(env=SMALL_THRESHOLDS).start()
+    load(server, grpc_api, rows, quantization=None)
+    assert server.call("GET", PATH)["config"]["quantization_config"] is None
+    wait_until(lambda: codes_of(server)[0] < 8, "narrow codes")
+    chosen = codes_of(server)
+    assert chosen[1] == "keeps_recall"
+    assert check_searches(server, rows, 20) > 0
+    server.restart()
+    assert codes_of(server) == chosen
+
+    server.call("PATCH", PATH, {"quantization_config": EIGHT_BITS})
+    wait_until(lambda: codes_of(server) == (8, "configured"), "the configured codes")
+    server.call("PATCH", PATH, {"quantization_config": "Auto"})
+    wait_until(lambda: "codes" in server.call("GET", PATH)["vector_indexes"][""], "a new graph")
+    wait_until(lambda: codes_of(server) == chosen, "narrow codes again")
+    check_searches(server, rows, 20)
+
+
+def test_graph_gets_narrower_codes_instead_of_ivf_when_memory_is_short(make_server, grpc_api):
+    # These take 100 MiB. Because of the near-duplicates, they keep 8 bits while there is room.
+    rows = numpy.round(128 + 1_500 * make_rows(12_800, 8_192, seed=1)).clip(0, 254)
+    rows[-900:] = rows[-1] + (numpy.random.default_rng(2).random((900, 8_192)) < 0.05)
+    small, large = ["--memory-limit-bytes=160MiB"], ["--memory-limit-bytes=2GiB"]
+    server = make_server().start()
+    common = server.args
+    graph = {"m": 8, "ef_construct": 16}
+    vectors = {"size": rows.shape[1], "distance": "Euclid", "datatype": "uint8"}
+    server.call("PUT", PATH, {"vectors": vectors, "hnsw_config": graph})
+
+    def restart_with(limit):
+        server.stop()
+        server.args = [*common, *limit]
+        server.start(timeout_s=300)
+
+    def wait_for_codes(reason):
+        def has_codes():
+            found = server.call("POST", f"{PATH}/points/query", {"query": rows[7].tolist()})
+            assert found["points"][0]["id"] == 7
+            return codes_of(server)[1] == reason
+
+        wait_until(has_codes, f"codes that are {reason}", **SLOW)
+
+    restart_with(small)
+    store(server, grpc_api, rows)
+    wait_for_codes("exceeds_memory")
+    restart_with(large)
+    wait_for_codes("lossless")
+    restart_with(small)
+    wait_for_codes("exceeds_memory")
+    assert server.call("GET", PATH)["status"] == "green"
+    assert "rebuilding" not in server.log()

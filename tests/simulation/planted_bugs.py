@@ -177,7 +177,7 @@ BUGS = {
         ),
     ],
     "drop_members_of_dissolved_list": [
-        Edit("index/ivf/ivf_writer.cc", "reassigned = std::move(entries);", "if (!BUG) OLD"),
+        Edit("index/ivf/ivf_writer.cc", "clustering.reassigned = entries;", "if (!BUG) OLD"),
     ],
     "resume_ivf_after_queued_vectors": [
         Edit("index/ivf/ivf_index.cc", "state_->batches.empty() ? end_", "BUG || OLD"),

@@ -71,12 +71,13 @@ def _dense_config(name, params, defaults, warn):
             used = config["hnsw"].get(vectron_key, "the default")
             warn(f"{label} has hnsw_config.{qdrant_key} {value}. Vectron uses {used}.")
     quantization = params.get("quantization_config") or defaults.get("quantization_config")
-    if isinstance(quantization, dict) and "scalar" not in quantization:
+    if isinstance(quantization, dict) and "scalar" in quantization:
+        config["quantization"] = "QUANTIZATION_SQ8"
+    elif isinstance(quantization, dict):
         kind, options = next(iter(quantization.items()))
         option, default = _BIT_WIDTH_OPTIONS.get(kind, (None, None))
         bits = _BITS.get(options.get(option) or default, 8)
-        if bits < 8:
-            config["quantization"] = f"QUANTIZATION_RABITQ{bits}"
+        config["quantization"] = f"QUANTIZATION_RABITQ{bits}" if bits < 8 else "QUANTIZATION_SQ8"
         warn(f"{label} has {kind} quantization. Vectron uses its own {bits}-bit codes.")
     # The source can also be a Vectron server. Only Vectron reports the "quantization" key.
     if not quantization and defaults.get("quantization") == "Disabled":

@@ -48,7 +48,6 @@ StatusOr<Metric> ToMetric(v1::Metric metric) {
 }
 
 StatusOr<Quantization> ToQuantization(v1::Quantization quantization) {
-  if (quantization == v1::QUANTIZATION_UNSPECIFIED) return VectorConfig().quantization;
   for (const Quantization known : kQuantizations) {
     if (static_cast<int>(known) == static_cast<int>(quantization)) return known;
   }
@@ -83,7 +82,10 @@ StatusOr<VectorConfig> ToVectorConfig(const v1::VectorConfig& message) {
     return InvalidArgument(fmt::format("unknown vector kind {}", static_cast<int>(message.kind())));
   }
   VECTRON_ASSIGN_OR_RETURN(config.metric, ToMetric(message.metric()));
-  VECTRON_ASSIGN_OR_RETURN(config.quantization, ToQuantization(message.quantization()));
+  config = WithDefaultQuantization(std::move(config));
+  if (message.quantization() != v1::QUANTIZATION_UNSPECIFIED) {
+    VECTRON_ASSIGN_OR_RETURN(config.quantization, ToQuantization(message.quantization()));
+  }
   VECTRON_RETURN_IF_ERROR(MergeIndexSettings(message.hnsw(), &config.index));
   return config;
 }

@@ -279,7 +279,7 @@ TEST_F(GrpcServiceTest, ReportsCollectionsAndClusterStatus) {
   ASSERT_TRUE(Call(&v1::Vectron::Stub::GetCollection, get, &get_response).ok());
   const v1::VectorConfig& vector = get_response.collection().config().vectors(0);
   EXPECT_EQ(vector.metric(), v1::METRIC_COSINE);
-  EXPECT_EQ(vector.quantization(), v1::QUANTIZATION_SQ8);
+  EXPECT_EQ(vector.quantization(), v1::QUANTIZATION_AUTO);
   EXPECT_EQ(vector.hnsw().m(), 16u);
   EXPECT_EQ(get_response.collection().config().replication_factor(), 1u);
   EXPECT_EQ(get_response.collection().shards(1).hash_last(), ~uint64_t{0});

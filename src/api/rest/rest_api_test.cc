@@ -164,8 +164,10 @@ TEST_F(RestApiTest, DescribesACollection) {
       Result("GET", "/collections/c"),
       R"({"status":"green","optimizer_status":"ok","indexed_vectors_count":0,"points_count":0,)"
       R"("segments_count":3,"vector_indexes":{)"
-      R"("image":{"kind":"hnsw","reason":"fits_in_memory","ivf_shards_count":0},)"
-      R"("text":{"kind":"hnsw","reason":"fits_in_memory","ivf_shards_count":0}},)"
+      R"("image":{"kind":"hnsw","reason":"fits_in_memory","ivf_shards_count":0,)"
+      R"("codes":{"bits":8,"reason":"configured"}},)"
+      R"("text":{"kind":"hnsw","reason":"fits_in_memory","ivf_shards_count":0,)"
+      R"("codes":{"bits":8,"reason":"configured"}}},)"
       R"("config":{"params":{"vectors":{"image":{"size":2,"distance":"Cosine",)"
       R"("hnsw_config":{"m":32},"on_disk":true},"text":{"size":3,"distance":"Dot",)"
       R"("quantization_config":{"scalar":{"type":"int8"}}}},)"

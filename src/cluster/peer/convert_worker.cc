@@ -280,11 +280,13 @@ VECTRON_MAP_PROTO(StatisticsGroup, peer::StatisticsGroup) {
 
 VECTRON_MAP_PROTO(DerivedCount, peer::ShardStats::DerivedCount) { VECTRON_FIELDS(field, count); }
 
+VECTRON_MAP_PROTO(FieldCodes, peer::ShardStats::Codes) { VECTRON_FIELDS(field, bits, reason); }
+
 VECTRON_MAP_PROTO(ShardStats, peer::ShardStats) {
   VECTRON_FIELDS(point_count, indexed_vector_count, unindexed_vector_count, index_bytes,
                  store_bytes, applied, unindexed_payload_count, vector_bytes, searches_per_second,
-                 writes_per_second, ivf_fields, shrinkable_index_bytes, derived_counts,
-                 points_hash);
+                 writes_per_second, ivf_fields, shrinkable_index_bytes, derived_counts, points_hash,
+                 codes);
 }
 
 VECTRON_MAP_PROTO(ShardFile, peer::FileTransferResponse::File) {

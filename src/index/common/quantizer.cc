@@ -77,7 +77,7 @@ float ToFloat(double x) { return static_cast<float>(std::clamp<double>(x, -FLT_M
 size_t CodeBytes(Quantization requested, Metric metric, uint32_t dimension) {
   const Quantization quantization = EffectiveQuantization(requested, metric, dimension);
   if (IsLowBit(quantization)) return LowBitCodeBytes(dimension, BitsPerDimension(quantization));
-  return quantization == Quantization::kSq8 ? RoundUp(dimension, kSq8CodeAlignmentBytes) : 0;
+  return quantization == Quantization::kNone ? 0 : RoundUp(dimension, kSq8CodeAlignmentBytes);
 }
 
 void* AlignedBuffer::Resize(size_t bytes) {

@@ -21,6 +21,12 @@ constexpr size_t LowBitCodeBytes(size_t dimension, uint32_t bits) {
   return ((dimension * bits + kUnitBits - 1) / kUnitBits + 1) * kLowBitFactorBytes;
 }
 
+// The inverse of BitsPerDimension, for 1, 2, 4 or 8 bits.
+constexpr Quantization QuantizationOfBits(uint32_t bits) {
+  using enum Quantization;
+  return bits == 1 ? kRabitq1 : bits == 2 ? kRabitq2 : bits == 4 ? kRabitq4 : kSq8;
+}
+
 // Returns the memory that the code of one vector takes, or 0 without quantization.
 size_t CodeBytes(Quantization requested, Metric metric, uint32_t dimension);
 

@@ -16,6 +16,7 @@ namespace {
 // of distances computed from unquantized floats.
 constexpr double kFactorError = 1e-6;
 constexpr float kQueryLevelMax = 127;
+constexpr double kShrinkageSlopeMax = 1.5;  // See UndoShrinkage. A steeper cubic is not monotonic.
 
 // The step of the uniform quantizer with the least squared error for a standard normal variable
 // (J. Max, "Quantizing for Minimum Distortion", 1960), for 4 and 2 bits. A 1-bit code stores only
@@ -86,7 +87,7 @@ std::vector<float> TrimmedMean(size_t dimension, size_t count,
 // polynomial that has slope `gains` at 0 and maps 1 to 1. For one-bit codes, the result is within
 // 0.025 of the exact value, sin(cosine * pi / 2).
 double UndoShrinkage(double cosine, double gains) {
-  const double slope = std::min(gains, 1.5);  // A steeper cubic is not monotonic.
+  const double slope = std::min(gains, kShrinkageSlopeMax);
   return cosine * (slope - (slope - 1) * cosine * cosine);
 }
 
@@ -228,8 +229,10 @@ bool RabitqQuantizer::IsValid(const uint8_t* code) const {
 int8_t* RabitqQuantizer::ResetQuery(const Split& split, PreparedQuery* prepared) const {
   prepared->residual = {
       .projection = split.projection, .norm = split.norm, .scale = distance_scale_};
-  const size_t bytes = plane_bytes_ * 8 / bits_;
-  return static_cast<int8_t*>(std::memset(prepared->values.Resize(bytes), 0, bytes));
+  const size_t bytes = panel_bytes();
+  void* const values = prepared->values.Resize(bytes);
+  if (plane_bytes_ != packed_bytes_) std::memset(values, 0, bytes);
+  return static_cast<int8_t*>(values);
 }
 
 // Rounds each component of the query to 8 bits. The rounding error is small compared with the
@@ -242,7 +245,10 @@ void RabitqQuantizer::Prepare(const float* query, PreparedQuery* prepared) const
   for (size_t d = 0; d < rotation_.dimension(); ++d) {
     largest = std::max(largest, std::abs(direction[d]));
   }
-  if (largest == 0) return;
+  if (largest == 0) {
+    std::memset(plane, 0, panel_bytes());
+    return;
+  }
   const float inverse_step = kQueryLevelMax / largest;
   const size_t bytes = packed_bytes_;
   int32_t sum = 0;
@@ -262,16 +268,26 @@ void RabitqQuantizer::Prepare(const float* query, PreparedQuery* prepared) const
 void RabitqQuantizer::PrepareCode(const uint8_t* code, PreparedQuery* prepared) const {
   const Factors factors = FactorsOf(code);
   int8_t* plane = ResetQuery({factors.projection, factors.norm}, prepared);
-  const int max_level = (1 << bits_) - 1;
+  // A graph insertion calls this dozens of times, and compilers vectorize a plain loop poorly.
+  using Pairs = uint16_t __attribute__((vector_size(kLowBitFactorBytes), aligned(1), may_alias));
+  using Bytes = int8_t __attribute__((vector_size(kLowBitFactorBytes), aligned(1), may_alias));
+  const auto max_level = static_cast<int8_t>((1 << bits_) - 1);
+  const auto mask = static_cast<uint16_t>(max_level * 0x101);
   const size_t bytes = packed_bytes_;
-  int32_t sum = 0;
-  for (uint32_t shift = 0; shift < 8; shift += bits_, plane += plane_bytes_) {
-    for (size_t i = 0; i < bytes; ++i) {
-      const auto coordinate = static_cast<int8_t>(2 * (code[i] >> shift & max_level) - max_level);
-      plane[i] = coordinate;
-      sum += coordinate;
+  using Words = uint32_t __attribute__((vector_size(kLowBitFactorBytes)));
+  Words total = {};
+  for (uint32_t shift = 0, bits = bits_; shift < 8; shift += bits, plane += plane_bytes_) {
+    Pairs level_sums = {};  // At most 30 for each of at most 2,048 steps.
+    for (size_t i = 0; i < bytes; i += sizeof(Pairs)) {
+      const Pairs levels = *reinterpret_cast<const Pairs*>(code + i) >> shift & mask;
+      level_sums += (levels & 0xff) + (levels >> 8);
+      *reinterpret_cast<Bytes*>(plane + i) = reinterpret_cast<Bytes>(levels + levels) - max_level;
     }
+    total += (reinterpret_cast<Words>(level_sums) & 0xffff) +
+             (reinterpret_cast<Words>(level_sums) >> 16);
   }
+  const auto level_sum = static_cast<int32_t>(total[0] + total[1] + total[2] + total[3]);
+  const int32_t sum = 2 * level_sum - max_level * static_cast<int32_t>(rotation_.dimension());
   prepared->residual.step = factors.inverse_length;
   prepared->residual.code_gain = factors.gain;
   prepared->residual.sum = sum;
@@ -319,6 +335,84 @@ void RabitqQuantizer::Distances(const PreparedQuery& prepared, const std::byte* 
   }
 }
 
+void RabitqQuantizer::MakePanels(std::span<const std::byte* const> codes, Panels* panels) const {
+  using Word = uint32_t;  // Four components of one column.
+  const size_t count = RoundUp(codes.size(), kPanelColumns);
+  const size_t word_count = plane_bytes_ / sizeof(Word);
+  auto* out = static_cast<Word*>(panels->levels.Resize(count * panel_bytes()));
+  panels->offsets.resize(count);
+  panels->norms.resize(count);
+  panels->inverse_lengths.resize(count);
+  const double norm_scale = std::sqrt(distance_scale_);
+  const Word mask = ((Word{1} << bits_) - 1) * 0x0101'0101;
+  std::vector<Word> packed(word_count * kPanelColumns);
+  const auto code_at = [codes](size_t c) { return codes[std::min(c, codes.size() - 1)]; };
+  for (size_t first = 0; first < count; first += kPanelColumns) {
+    for (size_t c = 0; c < kPanelColumns; ++c) {
+      for (size_t at = 0; at < padded_bytes() + 63; at += 64)
+        __builtin_prefetch(code_at(first + kPanelColumns + c) + at);
+      const std::byte* const code = code_at(first + c);
+      for (size_t w = 0; w < word_count; ++w)
+        std::memcpy(&packed[w * kPanelColumns + c], code + w * sizeof(Word), sizeof(Word));
+      const Factors factors = FactorsOf(code);
+      const float norm = Saturate(factors.norm * norm_scale);
+      panels->offsets[first + c] = metric() == Metric::kL2 ? -norm * norm : factors.projection;
+      panels->norms[first + c] = norm;
+      panels->inverse_lengths[first + c] = factors.inverse_length;
+    }
+    for (uint32_t shift = 0; shift < 8; shift += bits_) {
+      out = std::transform(packed.begin(), packed.end(), out,
+                           [shift, mask](Word word) { return word >> shift & mask; });
+    }
+  }
+}
+
+// The formula is that of Distances, in floats. The gains of all codes are nearly equal.
+void RabitqQuantizer::PanelDistances(std::span<const PreparedQuery> rows, const Panels& panels,
+                                     size_t column_count, float* distances) const {
+  const int8_t* coordinates[kPanelRowsMax];
+  const size_t row_count = RoundUp(rows.size(), kTileRows);
+  VECTRON_CHECK(!rows.empty() && row_count <= kPanelRowsMax);
+  for (size_t r = 0; r < row_count; ++r)
+    coordinates[r] = rows[std::min(r, rows.size() - 1)].values.As<int8_t>();
+  thread_local std::vector<int32_t> products;
+  products.resize(std::max(products.size(), row_count * column_count));
+  kernels_->dot_level_panels(coordinates, row_count, panels.levels.As<uint8_t>(), column_count,
+                             panel_bytes(), products.data());
+  const bool is_l2 = metric() == Metric::kL2;
+  const float* __restrict const offsets = panels.offsets.data();
+  const float* __restrict const norms = panels.norms.data();
+  const float* __restrict const inverse_lengths = panels.inverse_lengths.data();
+  for (size_t r = 0; r < rows.size(); ++r) {
+    const RabitqQueryFactors& row = rows[r].residual;
+    const double norm = row.norm * (is_l2 ? std::sqrt(row.scale) : row.scale);
+    const float base = is_l2 ? Saturate(norm * norm) : is_dot() ? 0 : 1;
+    const float offset_weight = is_l2 ? 1 : Saturate(row.projection * row.scale);
+    const double slope = std::min(row.code_gain * row.code_gain, kShrinkageSlopeMax);
+    const double weight = (is_l2 ? 2 : 1) * norm * row.step;
+    const float linear = Saturate(weight * slope);
+    const float cubic = Saturate(weight * (slope - 1) * row.step * row.step);
+    const int32_t level_offset = ((1 << bits_) - 1) * row.sum;
+    const int32_t* __restrict const sums = &products[r * column_count];
+    float* __restrict const out = distances + r * column_count;
+    for (size_t c = 0; c < column_count; ++c) {
+      const float x = static_cast<float>(2 * sums[c] - level_offset) * inverse_lengths[c];
+      out[c] = base - offset_weight * offsets[c] - norms[c] * x * (linear - cubic * x * x);
+    }
+  }
+}
+
+double RabitqQuantizer::SquaredDistanceInErrors(const PreparedQuery& prepared,
+                                                const uint8_t* code) const {
+  const RabitqQueryFactors& own = prepared.residual;
+  const Factors other = FactorsOf(code);
+  const double along = own.projection - other.projection;
+  const double squared_distance = along * along + own.norm * own.norm +
+                                  static_cast<double>(other.norm) * other.norm -
+                                  2 * own.norm * other.norm * ResidualCosine(prepared, code);
+  return squared_distance / (2 * own.norm * own.norm * (1 - 1 / own.code_gain));
+}
+
 double RabitqQuantizer::ResidualCosine(const PreparedQuery& prepared, const uint8_t* code) const {
   const RabitqQueryFactors& query = prepared.residual;
   const auto* row = reinterpret_cast<const std::byte*>(code);
@@ -345,6 +439,42 @@ float RabitqQuantizer::Norm(const uint8_t* code) const {
   return Saturate(std::hypot(static_cast<double>(factors.projection), factors.norm));
 }
 
+// The angle between the residuals is at least that between the query's residual and the grid point,
+// less that between the grid point and its own residual.
+bool RabitqQuantizer::MayBeWithin(const PreparedQuery& prepared, const uint8_t* code,
+                                  double distance, float estimate) const {
+  constexpr double kCosineRounding = 2e-3;
+  const RabitqQueryFactors& query = prepared.residual;
+  const Factors row = FactorsOf(code);
+  const double base = BaseDistance(query, row);
+  const double weight = CosineWeight(query, row);
+  if (!(std::abs(estimate) < FLT_MAX) || row.norm == FLT_MAX ||
+      std::abs(row.projection) == FLT_MAX) {
+    return true;
+  }
+  const double rounding = RoundingOf(query, base, weight);
+  double cosine_max = 1;
+  if (weight > 0) {
+    const double query_error =
+        query.step / 2 * std::sqrt(static_cast<double>(rotation_.dimension()));
+    const double with_grid = (base - estimate / query.scale + rounding) / (weight * row.gain) +
+                             query_error + kCosineRounding;
+    const double own = 1.0 / row.gain;
+    if (with_grid < own) {
+      const double outer = std::max(with_grid, -1.0);
+      cosine_max = outer * own + std::sqrt((1 - outer * outer) * (1 - own * own));
+    }
+  }
+  const double limit = metric() == Metric::kL2 ? distance * distance : distance;
+  return base - weight * cosine_max - rounding <= limit + kFactorError * std::abs(limit);
+}
+
+double RabitqQuantizer::RoundingOf(const RabitqQueryFactors& query, double base,
+                                   double weight) const {
+  return kFactorError * (metric() == Metric::kCosine ? 1 : std::abs(base) + weight) +
+         FLT_TRUE_MIN / query.scale;
+}
+
 // The scaled grid point is the residual's direction plus an orthogonal error of squared norm
 // gain^2 - 1. The error points in a random direction, and only the part of the query that is
 // orthogonal to the residual is affected by it (section 3.2 of Gao and Long, 2024).
@@ -365,10 +495,8 @@ double RabitqQuantizer::ZScore(const PreparedQuery& prepared, const uint8_t* cod
   const double variance =
       (gain_square - 1) * (1 - cosine * cosine) / static_cast<double>(rotation_.dimension() - 1) +
       gain_square * query.step * query.step / 12;
-  const double rounding =
-      kFactorError * (metric() == Metric::kCosine ? 1 : std::abs(base) + weight) +
-      FLT_TRUE_MIN / query.scale;
-  return (estimate / query.scale - mean) / (weight * std::sqrt(variance) + rounding);
+  return (estimate / query.scale - mean) /
+         (weight * std::sqrt(variance) + RoundingOf(query, base, weight));
 }
 
 }  // namespace vectron::index

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <vector>
 
 #include "index/common/quantizer.h"
@@ -30,6 +31,19 @@ namespace vectron::index {
 // distance is not rotation-invariant and is not supported.
 class RabitqQuantizer final : public Quantizer {
  public:
+  // A search rescores the candidates up to this ZScore, which is the first paper's epsilon. A
+  // vector that is exactly as near as the k-th hit then has a 3% chance of not being rescored.
+  static constexpr double kRescoredZScoreMax = 1.9;
+
+  // A copy of some codes, in the layout that compares them fastest with many others.
+  struct Panels {
+    AlignedBuffer levels;  // See Kernels::dot_level_panels.
+    // The distance is linear in the first two, which are multiplied by terms of the other code.
+    std::vector<float> offsets;
+    std::vector<float> norms;
+    std::vector<float> inverse_lengths;
+  };
+
   // Computes centroid() and radius() from `count` >= 1 sample vectors. If the metric is cosine, the
   // vectors must be normalized.
   static RabitqQuantizer Train(Metric metric, size_t dimension, uint32_t bits, size_t count,
@@ -61,6 +75,23 @@ class RabitqQuantizer final : public Quantizer {
   double ZScore(const PreparedQuery& prepared, const uint8_t* code, double distance,
                 float estimate) const;
 
+  // Returns false only if the true distance is certainly above `distance`. It relies on no
+  // randomness, only on the triangle inequality for angles. The arguments are those of ZScore.
+  bool MayBeWithin(const PreparedQuery& prepared, const uint8_t* code, double distance,
+                   float estimate) const;
+
+  // Returns the memory that Panels take for each code.
+  size_t panel_bytes() const { return plane_bytes_ * 8 / bits_; }
+  void MakePanels(std::span<const std::byte* const> codes, Panels* panels) const;
+  // Like Distances, but less precise, from each of `rows` to the first `column_count` codes of
+  // `panels`, which is a multiple of kPanelColumns. `rows` come from PrepareCode. The distances of
+  // one row are consecutive in `distances`, and may be negative or not finite.
+  void PanelDistances(std::span<const PreparedQuery> rows, const Panels& panels,
+                      size_t column_count, float* distances) const;
+
+  // Returns the squared distance between two codes, divided by the squared error of the first. The
+  // result is NaN or infinite if that has no error. `prepared` comes from PrepareCode.
+  double SquaredDistanceInErrors(const PreparedQuery& prepared, const uint8_t* code) const;
   // Returns the estimated cosine between the residuals of a code from PrepareCode and of `code`.
   double ResidualCosine(const PreparedQuery& prepared, const uint8_t* code) const;
 
@@ -100,7 +131,10 @@ class RabitqQuantizer final : public Quantizer {
   // the cosine of the angle between the two residuals.
   double BaseDistance(const RabitqQueryFactors& query, const Factors& row) const;
   double CosineWeight(const RabitqQueryFactors& query, const Factors& row) const;
-  // Initializes `prepared` from `split` and returns its zeroed buffer for the components.
+  // Returns a bound on the rounding error of a distance with these two terms.
+  double RoundingOf(const RabitqQueryFactors& query, double base, double weight) const;
+  // Initializes `prepared` from `split` and returns its buffer for the components, with zero
+  // padding.
   int8_t* ResetQuery(const Split& split, PreparedQuery* prepared) const;
 
   uint32_t bits_;

@@ -57,6 +57,9 @@ struct SearchOptions {
   uint32_t k = 10;  // >= 1
   Effort effort = {.ef = 64};
   bool exact = false;  // Scan every vector instead of searching the graph.
+  // Lets an exact search skip the vectors whose low-bit codes are five standard deviations too far.
+  // That misses one in three million of the closest calls, and reads far fewer vectors.
+  bool trusts_error_bounds = false;
   // Number of shards that the request searches (>= 1). Each gets an equal share of
   // HnswOptions::full_scan_threshold_components, so adding shards does not add to the cost of
   // scanning.

@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <cstring>
 #include <utility>
 
 #include "base/coverage_mark.h"
+#include "base/logging.h"
 #include "base/random.h"
 #include "base/test_config.h"
 
@@ -16,7 +18,7 @@ namespace {
 // that each dimension can encode. Each training starts a new generation, which consists of the
 // quantizer and the codes of all vectors.
 
-// Maximum size of the training sample, unless MustCoverAllVectors() is true.
+// Maximum size of the training sample, unless MustCoverAllVectors is true.
 constexpr uint64_t kSampleSizeMax = 16'384;
 // Minimum number of vectors to train on. Ranges trained on fewer vectors generalize poorly, so
 // smaller indexes are searched without quantization.
@@ -44,6 +46,9 @@ constexpr double kFallbackRateMax = 0.5;
 constexpr uint32_t kClipRetrainsMax = 64;
 // Number of slots that EncodeAll encodes under one epoch guard.
 constexpr uint64_t kSlotsPerGuard = 1024;
+// EncodeAll waits this long for a write to finish relabeling the vectors that it could not read.
+constexpr int kMissedTriesMax = 50;
+constexpr std::chrono::milliseconds kMissedRetryDelay{10};
 
 // Copies the vectors of a list of slots in batches, for a caller that reads them mostly in order.
 // The caller must keep the slots from being reused.
@@ -88,15 +93,49 @@ class BatchReader {
 
 }  // namespace
 
-CodeStore::CodeStore(Quantization quantization, const VectorSpace& space, const Graph& graph,
-                     EpochManager& epochs, const std::atomic<uint64_t>& slot_count,
-                     MemoryGovernor* memory)
-    : quantization_(quantization),
+CodeStore::CodeStore(const HnswOptions& options, const VectorSpace& space, const Graph& graph,
+                     EpochManager& epochs, const std::atomic<uint64_t>& slot_count)
+    : options_(options),
       space_(space),
       graph_(graph),
       epochs_(epochs),
       slot_count_(slot_count),
-      memory_(memory) {}
+      choice_(options, space, graph, epochs),
+      reservation_(options.memory) {}
+
+WidthChoice::State CodeStore::width() const {
+  const EpochManager::Guard guard = epochs_.Enter();
+  WidthChoice::State state = choice_.Describe(current());
+  state.is_narrowing = is_narrowing_;
+  return state;
+}
+
+bool CodeStore::Narrow() {
+  if (is_narrowing_ || !train_mutex_.TryLock()) return is_narrowing_;
+  const bool has_codes = current() != nullptr;
+  const bool fits = !has_codes || ReserveGeneration(1);
+  if (fits) choice_.set_bits_max(1);
+  is_narrowing_ = fits && has_codes;
+  train_mutex_.Unlock();
+  return fits;
+}
+
+bool CodeStore::Widen() {
+  const uint32_t bits = width().wider_bits;
+  // A limit that no longer matters is lifted, so that the vectors may ask for more later.
+  if (bits != 0) choice_.set_bits_max(bits == choice_.suitable_bits() ? 8 : bits);
+  return bits != 0;
+}
+
+bool CodeStore::ReserveGeneration(uint32_t bits) {
+  const size_t bytes = CodeBytes(QuantizationOfBits(bits), options_.metric, options_.dimension);
+  // An index that has codes does without wider ones rather than make its node refuse writes.
+  const bool is_wider = current() != nullptr && bits > width().bits;
+  return reservation_
+      .Resize(slot_count_ * (bytes + sizeof(float)),
+              is_wider ? MemoryNeed::kPreferred : MemoryNeed::kRequired)
+      .ok();
+}
 
 std::shared_ptr<const CodeSet> CodeStore::Pin() const {
   MutexLock lock(mutex_);
@@ -151,28 +190,53 @@ void CodeStore::FinishRestore(uint64_t encoded_count, bool has_lossy_codes) {
   if (has_lossy_codes) CountOutOfRange(*set, 1);
 }
 
-void CodeStore::TrainIfDue(uint64_t live_count) {
-  if (!IsTrainingDue(live_count)) return;
+void CodeStore::TrainIfDue(uint64_t live_count, bool has_new_vectors) {
+  if (!is_narrowing_ && !IsTrainingDue(live_count, has_new_vectors) && !IsJudgementDue(live_count))
+    return;
   if (current() == nullptr) {
     train_mutex_.Lock();
   } else if (!train_mutex_.TryLock()) {
     return;
   }
-  // Another thread may have just finished training.
-  if (IsTrainingDue(live_count)) {
-    const uint64_t bytes =
-        slot_count_.load(std::memory_order_relaxed) *
-        (CodeBytes(quantization_, space_.metric(), static_cast<uint32_t>(space_.dimension())) +
-         sizeof(float));
-    MemoryReservation reservation(memory_);
-    if (reservation.Resize(bytes).ok()) Train(live_count);
+  // Another thread may have just done this. Only the holder of the mutex replaces the codes.
+  if (!is_narrowing_ && IsJudgementDue(live_count)) {
+    const EpochManager::Guard guard = epochs_.EnterLong();
+    choice_.Judge(*current(), live_count, slot_count_.load(std::memory_order_acquire));
   }
+  uint32_t bits = choice_.bits();
+  if (IsTrainingDue(live_count, has_new_vectors)) {
+    bool is_reserved = ReserveGeneration(bits);
+    // After a quick load, the first codes may not fit. Any codes are better than none.
+    if (!is_reserved && current() == nullptr && options_.quantization == Quantization::kAuto &&
+        IsLowBit(
+            EffectiveQuantization(Quantization::kRabitq1, options_.metric, options_.dimension)) &&
+        ReserveGeneration(1)) {
+      is_reserved = true;
+      bits = 1;
+      choice_.set_bits_max(bits);
+    }
+    if (is_reserved) {
+      Train(live_count, bits);
+    } else if (current() != nullptr && bits > current()->bits()) {
+      choice_.set_bits_max(current()->bits());
+    }
+  }
+  reservation_.Release();
+  is_narrowing_ = false;
   train_mutex_.Unlock();
 }
 
-bool CodeStore::IsTrainingDue(uint64_t live_count) const {
+bool CodeStore::IsJudgementDue(uint64_t live_count) const {
+  const EpochManager::Guard guard = epochs_.Enter();
+  const CodeSet* const set = current();
+  return set != nullptr && choice_.IsJudgementDue(*set, live_count);
+}
+
+bool CodeStore::IsTrainingDue(uint64_t live_count, bool has_new_vectors) const {
   const EpochManager::Guard guard = epochs_.Enter();
   const CodeSet* set = current();
+  if (set != nullptr && set->bits() != choice_.bits()) return live_count > 0;
+  if (!has_new_vectors) return false;
   if (set == nullptr)
     return live_count >= TestValueOr(&TestConfig::train_count_min, kTrainCountMin);
   const uint64_t encoded = set->encoded_count.load(std::memory_order_relaxed);
@@ -196,7 +260,7 @@ bool CodeStore::IsTrainingDue(uint64_t live_count) const {
          live_count >= set->sample_count * kRetrainGrowthFactor;
 }
 
-void CodeStore::Train(uint64_t live_count) {
+void CodeStore::Train(uint64_t live_count, uint32_t bits) {
   if (const CodeSet* old = current();
       old != nullptr && old->has_clipped_codes.load(std::memory_order_relaxed)) {
     clip_retrain_count_.fetch_add(1, std::memory_order_relaxed);
@@ -206,9 +270,9 @@ void CodeStore::Train(uint64_t live_count) {
   {
     // The guard keeps the sampled slots from being reused.
     const EpochManager::Guard guard = epochs_.EnterLong();
-    const std::vector<Slot> sample = SampleSlots();
+    const std::vector<Slot> sample = SampleSlots(bits);
     if (sample.empty()) return;
-    set = std::make_shared<CodeSet>(TrainOn(sample),
+    set = std::make_shared<CodeSet>(TrainOn(sample, bits),
                                     std::clamp<uint64_t>(live_count, 1, kSampleSizeMax),
                                     slot_count_.load(std::memory_order_acquire));
   }
@@ -228,6 +292,10 @@ void CodeStore::Train(uint64_t live_count) {
     return;
   }
   CoverageMark("quantizer_trained");
+  if (const CodeSet* const old = current(); old != nullptr && old->bits() != bits) {
+    VECTRON_LOG_INFO("changed the codes of {} vectors from {} to {} bits per dimension", live_count,
+                     old->bits(), bits);
+  }
   // Reset the counters so that they measure how well new vectors fit the new ranges.
   set->encoded_count.store(0, std::memory_order_relaxed);
   set->out_of_range_count.store(0, std::memory_order_relaxed);
@@ -242,29 +310,29 @@ void CodeStore::Train(uint64_t live_count) {
   DropUnused();
 }
 
-std::unique_ptr<const Quantizer> CodeStore::TrainOn(const std::vector<Slot>& sample) const {
+std::unique_ptr<const Quantizer> CodeStore::TrainOn(const std::vector<Slot>& sample,
+                                                    uint32_t bits) const {
   BatchReader reader(space_.vectors(), epochs_, sample);
   const Quantizer::TrainingRowReader read = [&](size_t i, float* row) {
     space_.Normalize(reader.At(i), row);
   };
-  if (IsLowBit(quantization_)) {
-    return std::make_unique<RabitqQuantizer>(
-        RabitqQuantizer::Train(space_.metric(), space_.dimension(), BitsPerDimension(quantization_),
-                               sample.size(), read, space_.kernels()));
+  if (bits < 8) {
+    return std::make_unique<RabitqQuantizer>(RabitqQuantizer::Train(
+        space_.metric(), space_.dimension(), bits, sample.size(), read, space_.kernels()));
   }
   return std::make_unique<Sq8Quantizer>(Sq8Quantizer::Train(space_.metric(), space_.dimension(),
                                                             sample.size(), read, space_.kernels()));
 }
 
-bool CodeStore::MustCoverAllVectors() const {
-  return space_.metric() == Metric::kDot && quantization_ == Quantization::kSq8;
+bool CodeStore::MustCoverAllVectors(uint32_t bits) const {
+  return space_.metric() == Metric::kDot && bits == 8;
 }
 
 // Returns all slots if the ranges must cover every vector. Otherwise returns a stratified random
 // sample, which is insensitive to insertion order.
-std::vector<Slot> CodeStore::SampleSlots() const {
+std::vector<Slot> CodeStore::SampleSlots(uint32_t bits) const {
   const uint64_t slots = slot_count_.load(std::memory_order_acquire);
-  const uint64_t sample_size = MustCoverAllVectors() ? slots : std::min(slots, kSampleSizeMax);
+  const uint64_t sample_size = MustCoverAllVectors(bits) ? slots : std::min(slots, kSampleSizeMax);
   std::vector<Slot> sample;
   Random random(slots);
   for (uint64_t i = 0; i < sample_size; ++i) {
@@ -308,14 +376,17 @@ void CodeStore::EncodeInto(CodeSet& set, Slot slot, const float* vector) const {
 void CodeStore::CountOutOfRange(CodeSet& set, size_t out_of_range) const {
   set.out_of_range_count.fetch_add(out_of_range, std::memory_order_relaxed);
   set.lossless.store(false, std::memory_order_relaxed);
-  if (MustCoverAllVectors()) set.has_clipped_codes.store(true, std::memory_order_relaxed);
+  if (MustCoverAllVectors(set.bits())) set.has_clipped_codes.store(true, std::memory_order_relaxed);
 }
 
 // Encodes every vector that was visible when the generation was created; Encode handles later ones.
 // Encoding a slot twice is harmless because the generation has no readers yet.
-bool CodeStore::EncodeAll(CodeSet& set, uint64_t slots, uint64_t failed_read_count) const {
+bool CodeStore::EncodeAll(CodeSet& set, uint64_t slots, uint64_t failed_read_count) {
   std::vector<Slot> occupied;
+  std::vector<Slot> missed;
   for (uint64_t first = 0; first < slots; first += kSlotsPerGuard) {
+    if (options_.is_closing != nullptr && *options_.is_closing) return false;
+    reservation_.MarkAllocated(kSlotsPerGuard * set.quantizer->padded_bytes());
     // The guard keeps a used slot from being reassigned to another vector.
     const EpochManager::Guard guard = epochs_.Enter();
     occupied.clear();
@@ -325,11 +396,30 @@ bool CodeStore::EncodeAll(CodeSet& set, uint64_t slots, uint64_t failed_read_cou
     }
     BatchReader reader(space_.vectors(), epochs_, occupied);
     for (size_t i = 0; i < occupied.size(); ++i) {
-      EncodeInto(set, occupied[i], reader.At(i));
+      const float* const vector = reader.At(i);
+      EncodeInto(set, occupied[i], vector);
       if (space_.vectors().failed_read_count() != failed_read_count) return false;
+      if (Fingerprint({vector, space_.dimension()}) != space_.vectors().fingerprint(occupied[i]))
+        missed.push_back(occupied[i]);
     }
   }
+  // While a write gives a point a new label, its vector cannot be read, and was approximated from
+  // its old code. The new code must be as accurate as its error bound says.
+  for (int i = 0; i < kMissedTriesMax && !(missed = EncodeMissed(set, missed)).empty(); ++i)
+    options_.runtime->SleepFor(kMissedRetryDelay);
   return true;
+}
+
+std::vector<Slot> CodeStore::EncodeMissed(CodeSet& set, std::vector<Slot> slots) const {
+  std::vector<float> vector(space_.dimension());
+  std::erase_if(slots, [&](Slot slot) {
+    const EpochManager::Guard guard = epochs_.Enter();
+    if ((graph_.State(slot) & (Graph::kOccupied | Graph::kDead)) != Graph::kOccupied) return true;
+    if (!space_.vectors().TryCopy(slot, vector.data())) return false;
+    EncodeInto(set, slot, vector.data());
+    return true;
+  });
+  return slots;
 }
 
 void CodeStore::FreeOldGenerations() {

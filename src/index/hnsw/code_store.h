@@ -9,6 +9,7 @@
 #include "index/hnsw/graph/graph.h"
 #include "index/hnsw/memory/epoch.h"
 #include "index/hnsw/vector_space.h"
+#include "index/hnsw/width_choice.h"
 
 namespace vectron::index {
 
@@ -22,7 +23,8 @@ namespace vectron::index {
 // - too many new vectors lie outside the trained ranges (8-bit scalar quantizer) or far from the
 //   trained centroid (RaBitQ);
 // - most searches fall back to the float vectors because the codes are too inaccurate, and many
-//   vectors have been added since the last training.
+//   vectors have been added since the last training;
+// - the WidthChoice wants another width.
 //
 // Each training builds a new generation of codes (a CodeSet) while searches and inserts continue.
 // New operations use that generation once it is complete. The old generation is kept up to date
@@ -35,9 +37,9 @@ namespace vectron::index {
 // thread may call TrainIfDue. A caller of current() must hold an EpochManager::Guard.
 class CodeStore {
  public:
-  // `quantization` must be the result of EffectiveQuantization.
-  CodeStore(Quantization quantization, const VectorSpace& space, const Graph& graph,
-            EpochManager& epochs, const std::atomic<uint64_t>& slot_count, MemoryGovernor* memory);
+  // All arguments must outlive this object.
+  CodeStore(const HnswOptions& options, const VectorSpace& space, const Graph& graph,
+            EpochManager& epochs, const std::atomic<uint64_t>& slot_count);
 
   // Returns nullptr until the quantizer has been trained.
   const CodeSet* current() const { return current_.load(std::memory_order_acquire); }
@@ -47,6 +49,14 @@ class CodeStore {
 
   [[nodiscard]] bool Reserve(uint64_t slots);
 
+  WidthChoice& choice() { return choice_; }
+  const WidthChoice& choice() const { return choice_; }
+  WidthChoice::State width() const;
+  // See Index::NarrowCodes and Index::WidenCodes. They require Quantization::kAuto, and Narrow also
+  // an index that can have low-bit codes. The next TrainIfDue makes the codes.
+  bool Narrow();
+  bool Widen();
+
   // Encodes the vector of `slot` into every generation in use, then calls publish(), which must
   // make the vector visible to readers. No new generation can start between the two steps.
   template <typename Publish>
@@ -54,6 +64,7 @@ class CodeStore {
     MutexLock lock(mutex_);
     for (Generation& generation : generations_) EncodeInto(*generation.set, slot, vector);
     if (generations_.size() > 1) DropUnused();
+    choice_.CountChange();
     publish();
   }
 
@@ -72,9 +83,9 @@ class CodeStore {
   void FinishRestore(uint64_t encoded_count, bool has_lossy_codes);
 
   // Trains the quantizer if necessary. Waits if another thread is doing the first training, but
-  // returns immediately if another thread is retraining. `live_count` (> 0) is the number of
-  // vectors available for training.
-  void TrainIfDue(uint64_t live_count);
+  // returns immediately if another thread is retraining. `live_count` is the number of vectors
+  // available for training. Only a new width is a reason to train unless `has_new_vectors`.
+  void TrainIfDue(uint64_t live_count, bool has_new_vectors);
 
   // Frees generations that are no longer in use. Thread-safe.
   void FreeOldGenerations();
@@ -91,32 +102,40 @@ class CodeStore {
     uint64_t unused_after = 0;  // Epoch at which a newer generation replaced this one, or 0.
   };
 
-  bool IsTrainingDue(uint64_t live_count) const;
-  void Train(uint64_t live_count);
-  std::vector<Slot> SampleSlots() const;
-  std::unique_ptr<const Quantizer> TrainOn(const std::vector<Slot>& sample) const;
+  bool IsJudgementDue(uint64_t live_count) const;
+  bool IsTrainingDue(uint64_t live_count, bool has_new_vectors) const;
+  // Returns whether it has obtained the memory for a new generation.
+  bool ReserveGeneration(uint32_t bits) ABSL_EXCLUSIVE_LOCKS_REQUIRED(train_mutex_);
+  void Train(uint64_t live_count, uint32_t bits) ABSL_EXCLUSIVE_LOCKS_REQUIRED(train_mutex_);
+  std::vector<Slot> SampleSlots(uint32_t bits) const;
+  std::unique_ptr<const Quantizer> TrainOn(const std::vector<Slot>& sample, uint32_t bits) const;
   // Whether the trained ranges must contain every vector. True for 8-bit codes with the dot metric.
-  bool MustCoverAllVectors() const;
+  bool MustCoverAllVectors(uint32_t bits) const;
   // Returns the number of out-of-range components.
   size_t EncodeRow(CodeSet& set, Slot slot, const float* vector) const;
   void EncodeInto(CodeSet& set, Slot slot, const float* vector) const;
   void CountOutOfRange(CodeSet& set, size_t out_of_range) const;
-  // Stops and returns false if reading a vector from disk has failed since training began.
+  // Stops and returns false if the index is closing, or if a read has failed since training began.
   // `failed_read_count` is the value that VectorStore::failed_read_count had at that time.
-  bool EncodeAll(CodeSet& set, uint64_t slots, uint64_t failed_read_count) const;
+  bool EncodeAll(CodeSet& set, uint64_t slots, uint64_t failed_read_count)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(train_mutex_);
+  // Encodes the live vectors of `slots` again. Returns those that could still not be read.
+  std::vector<Slot> EncodeMissed(CodeSet& set, std::vector<Slot> slots) const;
   void DropUnused() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
-  const Quantization quantization_;
+  const HnswOptions& options_;
   const VectorSpace& space_;
   const Graph& graph_;
   EpochManager& epochs_;
   const std::atomic<uint64_t>& slot_count_;
-  MemoryGovernor* const memory_;  // Null means unlimited.
+  WidthChoice choice_;
 
   std::atomic<CodeSet*> current_{nullptr};
-  // Number of retrainings caused by an out-of-range vector while MustCoverAllVectors() is true.
+  // Number of retrainings caused by an out-of-range vector while MustCoverAllVectors is true.
   std::atomic<uint32_t> clip_retrain_count_{0};
   Mutex train_mutex_;  // Held by the thread that is training.
+  MemoryReservation reservation_ ABSL_GUARDED_BY(train_mutex_);  // For the next generation.
+  std::atomic<bool> is_narrowing_{false};  // From Narrow until its training has ended.
   mutable Mutex mutex_;
   std::vector<Generation> generations_ ABSL_GUARDED_BY(mutex_);
   uint64_t reserved_slots_ ABSL_GUARDED_BY(mutex_) = 0;  // Number of reserved slots.

@@ -115,6 +115,7 @@ HnswOptions WithTestConfig(HnswOptions options) {
   if (const TestConfig* const test = ActiveTestConfig()) {
     options.full_scan_threshold_components = test->full_scan_threshold_components;
     options.bulk_backlog_min = test->bulk_backlog_min;
+    options.narrowed_bytes_min = test->large_index_bytes;
   }
   return options;
 }
@@ -157,6 +158,12 @@ StatusOr<std::unique_ptr<Hnsw>> Hnsw::Load(const HnswOptions& options, const std
   return index;
 }
 
+uint32_t Hnsw::SavedBits(const std::string& path) {
+  CheckpointFile file(path);
+  const bool is_valid = file.OpenHeader().ok() && IsCodeWidth(file.header().code_bits);
+  return is_valid ? file.header().code_bits : 8;
+}
+
 Hnsw::Hnsw(const HnswOptions& options)
     : core_(WithTestConfig(options), BestKernels()),
       builder_(core_.graph, core_.live, removing_, core_.slot_count, options.ef_construction),
@@ -173,7 +180,9 @@ Hnsw::Hnsw(const HnswOptions& options)
             return core_.codes.ReleaseMemory(first, count) +
                    core_.graph.ReleaseMemory(first, count);
           },
-          SlotsPerGroup(options.dimension)) {}
+          SlotsPerGroup(options.dimension)) {
+  UpdateCaching();
+}
 
 Hnsw::~Hnsw() = default;
 
@@ -247,6 +256,7 @@ void Hnsw::Delete(Slot slot) {
   core_.dead_count.fetch_add(1, std::memory_order_relaxed);
   core_.live.Clear(slot);
   core_.live_count.fetch_sub(1, std::memory_order_relaxed);
+  core_.codes.choice().CountChange();
   // IndexClaimedEntry may set kIndexed while this thread sets kDead. Only the thread that sets its
   // bit first decrements unindexed_vector_count, because the other thread sees that bit.
   if (!(core_.graph.AddState(slot, Graph::kDead) & Graph::kIndexed)) {
@@ -258,8 +268,9 @@ void Hnsw::Delete(Slot slot) {
 size_t Hnsw::IndexPending(size_t count_max) {
   // Fast path for empty shards, which are common and polled often.
   if (core_.SlotCount() == 0) return 0;
-  if (core_.options.quantization != Quantization::kNone && core_.unindexed.length() > 0) {
-    core_.codes.TrainIfDue(core_.live_count.load(std::memory_order_relaxed));
+  if (core_.options.quantization != Quantization::kNone) {
+    core_.codes.TrainIfDue(core_.live_count.load(std::memory_order_relaxed),
+                           /*has_new_vectors=*/core_.unindexed.length() > 0);
   }
   ThreadScratch<LinkScratch> scratch;
   size_t count = 0;
@@ -323,13 +334,17 @@ bool Hnsw::Consolidate() {
 
 bool Hnsw::FillCache() {
   if (core_.SlotCount() == 0) return false;
-  UpdateExactCodes();
+  UpdateCaching();
   return core_.vectors.Fill(core_.slot_count);
 }
 
-void Hnsw::UpdateExactCodes() {
+void Hnsw::UpdateCaching() {
   const std::shared_ptr<const CodeSet> codes = core_.codes.Pin();
   core_.vectors.SetHasExactCodes(codes != nullptr && codes->lossless);
+  // Narrow codes are chosen only if reading from the page cache is cheap enough (WidthChoice).
+  core_.vectors.SetOnDisk(core_.options.on_disk ||
+                          (core_.options.quantization == Quantization::kAuto &&
+                           (codes != nullptr ? codes->bits() : core_.codes.choice().bits()) < 8));
 }
 
 bool Hnsw::PurgeDeleted(const SlotSnapshot& snapshot) {
@@ -443,7 +458,7 @@ Status Hnsw::Restore(const std::string& path) {
   std::vector<Slot> free = reader.free();
   std::reverse(free.begin(), free.end());
   free_.Add(free);
-  UpdateExactCodes();
+  UpdateCaching();
   if (!reader.has_codes()) restorer_ = std::make_unique<VectorRestorer>(&core_);
   return OkStatus();
 }
@@ -457,14 +472,13 @@ std::vector<Slot> Hnsw::FinishLoad() {
   VECTRON_CHECK(core_.options.vector_source != nullptr);
   std::vector<Slot> missing;
   if (restorer_ != nullptr) missing = std::exchange(restorer_, nullptr)->Finish();
-  UpdateExactCodes();
+  UpdateCaching();
   RebuildEntryPoints();
   if (core_.indexed_vector_count > 0) CoverageMark("graph_loaded_from_checkpoint");
   return missing;
 }
 
-// Takes longer than reading the checkpoint. Uses the codes even if they are coarse, because the
-// vectors are not in memory yet.
+// Uses the codes even if they are coarse, because the vectors are not in memory yet.
 void Hnsw::RebuildEntryPoints() {
   constexpr uint64_t kSlotsPerThreadMin = 65'536;
   const uint64_t count = core_.SlotCount();

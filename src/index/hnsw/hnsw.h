@@ -52,12 +52,17 @@ class Hnsw {
   // FingerprintOf, ForEachLive and Stats.
   static StatusOr<std::unique_ptr<Hnsw>> Load(const HnswOptions& options, const std::string& path);
 
+  // Returns the width of the codes in the checkpoint of an index with Quantization::kAuto, or 8 if
+  // it has none or cannot be read. Reads only the file's header.
+  static uint32_t SavedBits(const std::string& path);
+
   // `options` must be valid.
   explicit Hnsw(const HnswOptions& options);
   ~Hnsw();
 
-  // Returns whether the checkpoint has no codes: the index is small, has no quantization, or was
-  // saved by version 1.0. Otherwise loading needs no vectors, and the cache starts out empty.
+  // Returns whether the checkpoint has no codes that can be used: the index is small, has no
+  // quantization, was saved by version 1.0, or had codes wider than HnswOptions::bits_max.
+  // Otherwise loading needs no vectors, and the cache starts out empty.
   bool NeedsVectors() const { return restorer_ != nullptr; }
   // Gives a live slot of a loaded index its vector. Does nothing if `vector` is not the one that
   // the slot had in the checkpoint. May be called concurrently for different slots.
@@ -67,6 +72,8 @@ class Hnsw {
   [[nodiscard]] std::vector<Slot> FinishLoad();
 
   const HnswOptions& options() const { return core_.options; }
+  // For the width of the codes, which any thread may read or limit.
+  CodeStore& codes() { return core_.codes; }
 
   // Stores `vector`, which must have `dimension` finite components, in a free slot.
   // `label` is an opaque value that is returned in hits and saved in checkpoints. Returns
@@ -157,7 +164,7 @@ class Hnsw {
 
   StatusOr<float> DistanceTo(std::span<const float> query, const std::byte* row) const;
   void RebuildEntryPoints();
-  void UpdateExactCodes();
+  void UpdateCaching();
   StatusOr<Slot> AllocateSlot();
   Status OutOfMemoryError() const;
   Status Reserve(uint64_t slots);

@@ -26,8 +26,49 @@ uint64_t HnswIndex::EstimateBytes(const VectorConfig& field, uint64_t count) {
 }
 
 uint64_t HnswIndex::ExpectedBytes(uint64_t count) const {
+  const uint64_t saved_bytes = WidthOfCodes(count).saved_bytes;
+  const uint64_t bytes = EstimateBytes(settings(), count) - saved_bytes;
+  if (is_current) return bytes;
   // The checkpoint also contains the vectors that have been deleted since it was written.
-  return std::max(EstimateBytes(settings(), count), is_current ? 0 : file_bytes());
+  const uint64_t widest_file_bytes =
+      file_bytes() + (is_automatic() ? CodeBytesOf(8, count) - CodeBytesOf(SavedBits(), count) : 0);
+  return std::max(bytes, widest_file_bytes - std::min(widest_file_bytes, saved_bytes));
+}
+
+uint64_t HnswIndex::CodeBytesOf(uint32_t bits, uint64_t count) const {
+  return count * CodeBytes(QuantizationOfBits(bits), settings().metric, settings().dimension);
+}
+
+uint32_t HnswIndex::SavedBits() const {
+  if (saved_bits_ == 0) {
+    const SavedIndex checkpoint = saved();
+    saved_bits_ = checkpoint.files.empty() ? 8 : Hnsw::SavedBits(checkpoint.files.front()->path());
+  }
+  return saved_bits_;
+}
+
+CodeWidth HnswIndex::WidthOfCodes(uint64_t count) const {
+  if (!is_automatic()) return {};
+  CodeWidth width;
+  if (is_loaded()) {
+    const WidthChoice::State state = structure().codes().width();
+    width = {.bits = state.bits, .reason = state.reason, .is_narrowing = state.is_narrowing};
+    if (state.wider_bits != 0) width.wider_code_bytes = CodeBytesOf(state.wider_bits, count);
+  } else {
+    width = {.bits = std::min<uint32_t>(SavedBits(), bits_max_)};
+  }
+  width.saved_bytes = CodeBytesOf(8, count) - CodeBytesOf(width.bits, count);
+  width.narrowable_bytes = CodeBytesOf(width.bits, count) - CodeBytesOf(1, count);
+  if (width.narrowable_bytes > 0) width.narrowest_code_bytes = CodeBytesOf(1, count);
+  return width;
+}
+
+bool HnswIndex::NarrowCodes() {
+  const CodeWidth width = WidthOfCodes(1);
+  if (width.narrowable_bytes == 0) return false;
+  if (is_loaded()) return structure().codes().Narrow();
+  bits_max_ = width.bits / 2;
+  return true;
 }
 
 StatusOr<std::unique_ptr<Hnsw>> HnswIndex::Open(std::shared_ptr<const FieldVectors> vectors,
@@ -43,10 +84,13 @@ StatusOr<std::unique_ptr<Hnsw>> HnswIndex::Open(std::shared_ptr<const FieldVecto
   options.dimension = field.dimension;
   options.metric = field.metric;
   options.datatype = field.datatype;
-  // On-disk vectors are always quantized. Without codes in memory, every step of a graph search
-  // would read vectors from the store.
-  const bool needs_codes = field.on_disk && field.quantization == Quantization::kNone;
-  options.quantization = needs_codes ? Quantization::kSq8 : field.quantization;
+  // A checkpoint names the quantization as it was requested.
+  const bool is_unquantized = field.quantization == Quantization::kNone;
+  options.quantization = is_unquantized ? GraphQuantizationOf(field) : field.quantization;
+  options.bits_max = bits_max_;
+  options.collection_share = &context_->collection_share;
+  options.is_closing = &context_->is_closing;
+  if (is_automatic()) counted_bits_ = SavedBits();
   options.m = static_cast<uint32_t>(field.index.m());
   options.ef_construction = static_cast<uint32_t>(field.index.ef_construct());
   return path != nullptr ? Hnsw::Load(options, *path) : Hnsw::Create(options);
@@ -60,13 +104,17 @@ Status HnswIndex::FinishLoad(const FieldVectors& vectors) {
     graph.ForEachLive(
         [&](Slot slot, uint64_t) { slots.emplace_back(graph.FingerprintOf(slot), slot); });
     std::sort(slots.begin(), slots.end());
+    const uint32_t bits = graph.codes().width().bits;
+    const uint64_t row_bytes = bits < 8
+                                   ? CodeBytesOf(bits, 1)
+                                   : settings().dimension * ComponentBytes(settings().datatype);
     const auto restore = [&](std::span<const float> vector) {
       const uint64_t fingerprint = Fingerprint(vector);
       auto it = std::lower_bound(slots.begin(), slots.end(), std::pair(fingerprint, Slot{0}));
       for (; it != slots.end() && it->first == fingerprint && it->second != kNoSlot; ++it) {
         graph.RestoreVector(std::exchange(it->second, kNoSlot), vector);
         ++restored_count;
-        reservation.MarkAllocated(vector.size() * ComponentBytes(settings().datatype));
+        reservation.MarkAllocated(row_bytes);
       }
     };
     if (!slots.empty()) VECTRON_RETURN_IF_ERROR(vectors.ForEach(restore));
@@ -84,6 +132,10 @@ Status HnswIndex::FinishLoad(const FieldVectors& vectors) {
 bool HnswIndex::Optimize(size_t count_max) {
   const bool has_indexed = structure().IndexPending(count_max) > 0;
   const bool has_consolidated = structure().Consolidate();
+  if (is_automatic()) {
+    const uint32_t bits = structure().codes().width().bits;
+    if (counted_bits_ != bits && counted_bits_.exchange(bits) != bits) MarkAllChanged();
+  }
   return structure().FillCache() || has_consolidated || has_indexed;
 }
 

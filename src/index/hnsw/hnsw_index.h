@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -20,6 +21,9 @@ class HnswIndex final : public SlotIndex<Hnsw> {
   using SlotIndex::SlotIndex;
 
   uint64_t ExpectedBytes(uint64_t count) const override;
+  CodeWidth WidthOfCodes(uint64_t count) const override;
+  bool NarrowCodes() override;
+  bool WidenCodes() override { return is_loaded() && structure().codes().Widen(); }
   bool Optimize(size_t count_max) override;
   Status RemoveDeleted(const Removal& removal) override;
 
@@ -31,6 +35,15 @@ class HnswIndex final : public SlotIndex<Hnsw> {
   Status FinishLoad(const FieldVectors& vectors) override;
   // Returns once the vectors that were deleted before the call have left the graph.
   Status PurgeGraph(const Removal& removal);
+  bool is_automatic() const { return settings().quantization == Quantization::kAuto; }
+  uint64_t CodeBytesOf(uint32_t bits, uint64_t count) const;
+  // Returns the width of the checkpoint's codes, or 8 if there are none.
+  uint32_t SavedBits() const;
+
+  // These are for Quantization::kAuto.
+  mutable std::atomic<uint32_t> saved_bits_{0};  // 0 until SavedBits has read it.
+  std::atomic<uint32_t> bits_max_{8};            // For Load.
+  std::atomic<uint32_t> counted_bits_{0};        // The width of which the checkpoint policy knows.
 };
 
 }  // namespace vectron::index

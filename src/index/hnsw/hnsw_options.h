@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 
@@ -21,6 +22,12 @@ struct HnswOptions {
   uint32_t dimension = 0;
   Metric metric = Metric::kL2;
   Quantization quantization = Quantization::kSq8;
+  uint32_t bits_max = 8;  // For Quantization::kAuto: the widest codes for which there is memory.
+  // For Quantization::kAuto: the codes keep 8 bits while they take less memory than this. So few
+  // fit into the CPU's cache, where narrower ones are no faster.
+  uint64_t narrowed_bytes_min = 32 << 20;
+  // If set, the index holds about this share of its field, and that threshold is for the whole.
+  const std::atomic<double>* collection_share = nullptr;
   uint32_t m = 16;  // Links per node on upper layers; 2m on layer 0.
   uint32_t ef_construction = 200;
   uint64_t seed = 1;               // Seeds the assignment of node levels.
@@ -28,6 +35,7 @@ struct HnswOptions {
   // Quantizer training is postponed while the new codes would exceed this limit. Null means
   // unlimited.
   MemoryGovernor* memory = nullptr;
+  const std::atomic<bool>* is_closing = nullptr;  // If set, training stops once this is true.
   // If this is not null, Load reports to it the memory that it allocates.
   MemoryReservation* load_reservation = nullptr;
   // Has the original vectors, of which the index keeps a cache. A search fails if it cannot read

@@ -31,8 +31,7 @@ struct IndexCore {
         vectors(options, epochs, MakeVectorContext()),
         space(options.metric, vectors, kernels),
         graph(options.m, options.seed),
-        codes(EffectiveQuantization(options.quantization, options.metric, options.dimension), space,
-              graph, epochs, slot_count, options.memory),
+        codes(options, space, graph, epochs, slot_count),
         unindexed(epochs) {}
 
   // The next three scorers always use low-bit codes, because those are chosen to keep the floats on

@@ -57,6 +57,7 @@ struct CodeSet {
   size_t serialized_bytes() const {
     return sq8 != nullptr ? sq8->dimension() : rabitq->padded_bytes();
   }
+  uint32_t bits() const { return sq8 != nullptr ? 8 : rabitq->bits(); }  // Per dimension.
   uint8_t* Row(Slot slot) const { return codes.At<uint8_t>(slot); }
   [[nodiscard]] bool Reserve(uint64_t slots) {
     return codes.Reserve(slots) && (!quantizer->is_dot() || norms.Reserve(slots));
@@ -156,6 +157,10 @@ class Scorer {
   // distance is `distance`. Requires uses_low_bit_codes().
   double ZScore(const PreparedQuery& query, Slot slot, double distance, float estimate) const {
     return codes_->rabitq->ZScore(query, codes_->Row(slot), distance, estimate);
+  }
+  // See RabitqQuantizer::MayBeWithin. Requires uses_low_bit_codes().
+  bool MayBeWithin(const PreparedQuery& query, Slot slot, double distance, float estimate) const {
+    return codes_->rabitq->MayBeWithin(query, codes_->Row(slot), distance, estimate);
   }
   // See RabitqQuantizer::ResidualCosine. Requires uses_low_bit_codes().
   double ResidualCosine(const PreparedQuery& node, Slot slot) const {

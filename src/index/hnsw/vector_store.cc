@@ -53,7 +53,6 @@ VectorStore::VectorStore(const HnswOptions& options, EpochManager& epochs,
       datatype_(options.datatype),
       is_required_(options.quantization == Quantization::kNone),
       can_evict_(!is_required_ && options.vector_source != nullptr),
-      is_on_disk_(can_evict_ && options.on_disk),
       budget_(can_evict_ ? options.cache_budget : nullptr),
       epochs_(epochs),
       directory_memory_(slabs_max_ * sizeof(*directory_)),
@@ -212,6 +211,12 @@ void VectorStore::SetHasExactCodes(bool has_exact_codes) {
   if (!can_evict_ || has_exact_codes_ == has_exact_codes) return;
   has_exact_codes_ = has_exact_codes;
   if (has_exact_codes) Release(UINT64_MAX);
+}
+
+void VectorStore::SetOnDisk(bool is_on_disk) {
+  if (!can_evict_ || is_on_disk_ == is_on_disk) return;
+  is_on_disk_ = is_on_disk;
+  if (is_on_disk) Release(UINT64_MAX);
 }
 
 void VectorStore::RecordUse() const {

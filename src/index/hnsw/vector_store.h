@@ -107,6 +107,8 @@ class VectorStore final : public CacheBudget::Cache {
   }
   // While the codes equal the vectors, a cache would hold the same bytes again, and stays empty.
   void SetHasExactCodes(bool has_exact_codes);
+  // While this is set, only the vectors that were read last are cached.
+  void SetOnDisk(bool is_on_disk);
   // Tells the CacheBudget that a request uses the vectors.
   void RecordUse() const;
 
@@ -169,7 +171,7 @@ class VectorStore final : public CacheBudget::Cache {
   const Datatype datatype_;
   const bool is_required_;
   const bool can_evict_;
-  const bool is_on_disk_;
+  std::atomic<bool> is_on_disk_{false};
   CacheBudget* const budget_;  // Null if the vectors are required or the cache is unlimited.
   EpochManager& epochs_;
   const Slab directory_memory_;

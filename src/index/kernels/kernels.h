@@ -15,6 +15,8 @@ inline constexpr size_t kPackedRowAlignmentBytes = 32;
 // Kernels::dot_panels multiplies rows by columns in tiles of this shape.
 inline constexpr size_t kTileRows = 4;
 inline constexpr size_t kPanelColumns = 16;
+// A panel stays in the L1 cache while this many rows are multiplied by it.
+inline constexpr size_t kPanelRowsMax = 16;
 
 // Kernels::sum_nibbles works on up to this many codes at once, so it may read this many bytes after
 // the last code, and write this many sums after the last sum.
@@ -83,13 +85,19 @@ struct Kernels {
   // Components must not be negative.
   void (*dot_panels)(const int16_t* rows, size_t row_count, const int16_t* panels,
                      size_t column_count, size_t length, uint32_t* products);
+  // Like dot_panels, for the components of low-bit codes: those of the rows are from -15 to 15,
+  // and those of the columns from 0 to 15. `length` is a multiple of 32. Within a panel, component
+  // d of column c is at (d / 4 * kPanelColumns + c) * 4 + d % 4.
+  void (*dot_level_panels)(const int8_t* const* rows, size_t row_count, const uint8_t* panels,
+                           size_t column_count, size_t length, int32_t* products);
 
   // FastScan (André et al., "Cache locality is not enough", VLDB 2015). `codes` has `row_count`
-  // rows of `count` bytes, and each column is one code. Each row has 32 entries in `tables`, all
-  // below 128: 16 for the low half of a byte, and 16 for the high half. sums[i] = sum over j of
-  // tables[32 * j + b % 16] + tables[32 * j + 16 + b / 16], where b is codes[j * count + i].
-  void (*sum_nibbles)(const uint8_t* tables, const uint8_t* codes, size_t row_count, size_t count,
-                      uint16_t* sums);
+  // rows, `stride` bytes apart, and each of their first `count` columns is one code. Each row has
+  // 32 entries in `tables`, all below 128: 16 for the low half of a byte, and 16 for the high half.
+  // sums[i] = sum over j of tables[32 * j + b % 16] + tables[32 * j + 16 + b / 16], where b is
+  // codes[j * stride + i].
+  void (*sum_nibbles)(const uint8_t* tables, const uint8_t* codes, size_t row_count, size_t stride,
+                      size_t count, uint16_t* sums);
 
   void (*l2_floats)(const float* query, const std::byte* const* rows, size_t count,
                     size_t dimension, float* distances);
@@ -142,8 +150,6 @@ void DotPackedPortable(const int8_t* query, const std::byte* const* rows, size_t
 #if defined(__x86_64__)
 void DotPackedAvx2(const int8_t* query, const std::byte* const* rows, size_t count, size_t bytes,
                    uint32_t bits, int32_t* sums);
-void DotPanelsAvx2(const int16_t* rows, size_t row_count, const int16_t* panels,
-                   size_t column_count, size_t length, uint32_t* products);
 extern const Kernels kAvx2Kernels;
 extern const Kernels kAvx512Kernels;
 extern const Kernels kAvx512VnniKernels;

@@ -234,7 +234,6 @@ void PackedSums(const int8_t* query, const std::byte* const* rows, size_t count,
   }
 }
 
-// Multiplies kTileRows rows by one panel. The rows of `products` are `stride` apart.
 inline void DotTile(const int16_t* rows, const int16_t* panel, size_t length, size_t stride,
                     uint32_t* products) {
   // With __m256i, which has 64-bit lanes, gcc 12 copies each sum to a new register in every step.
@@ -258,8 +257,36 @@ inline void DotTile(const int16_t* rows, const int16_t* panel, size_t length, si
   }
 }
 
-void SumNibbles(const uint8_t* tables, const uint8_t* codes, size_t row_count, size_t count,
-                uint16_t* sums) {
+inline void DotLevelTile(const int8_t* const* rows, const uint8_t* panel, size_t length,
+                         size_t stride, int32_t* products) {
+  using Sums = int16_t __attribute__((vector_size(32)));
+  for (size_t first = 0; first < length; first += kLevelRunLength) {
+    const size_t end = length - first < kLevelRunLength ? length : first + kLevelRunLength;
+    Sums sums[kTileRows][2] = {};
+#pragma GCC unroll 2
+    for (size_t d = first; d < end; d += 4) {
+      const auto* const levels = reinterpret_cast<const __m256i*>(panel + d * kPanelColumns);
+      const __m256i low = _mm256_loadu_si256(levels);
+      const __m256i high = _mm256_loadu_si256(levels + 1);
+#pragma GCC unroll 4
+      for (size_t r = 0; r < kTileRows; ++r) {
+        const __m256i four = _mm256_broadcastd_epi32(_mm_loadu_si32(rows[r] + d));
+        sums[r][0] += reinterpret_cast<Sums>(_mm256_maddubs_epi16(low, four));
+        sums[r][1] += reinterpret_cast<Sums>(_mm256_maddubs_epi16(high, four));
+      }
+    }
+#pragma GCC unroll 8
+    for (size_t i = 0; i < 2 * kTileRows; ++i) {
+      auto* const out = reinterpret_cast<__m256i*>(products + i / 2 * stride) + i % 2;
+      const __m256i sum =
+          _mm256_madd_epi16(reinterpret_cast<__m256i>(sums[i / 2][i % 2]), _mm256_set1_epi16(1));
+      _mm256_storeu_si256(out, first == 0 ? sum : _mm256_add_epi32(sum, _mm256_loadu_si256(out)));
+    }
+  }
+}
+
+void SumNibbles(const uint8_t* tables, const uint8_t* codes, size_t row_count, size_t stride,
+                size_t count, uint16_t* sums) {
   const __m256i mask = _mm256_set1_epi8(15);
   for (size_t first = 0; first < count; first += 32) {
     // A 16-bit lane has two codes. `both` gets the even one's sum plus 256 times the odd one's.
@@ -268,7 +295,7 @@ void SumNibbles(const uint8_t* tables, const uint8_t* codes, size_t row_count, s
     for (size_t j = 0; j < row_count; ++j) {
       const auto* const table = reinterpret_cast<const __m128i*>(tables + 32 * j);
       const __m256i bytes =
-          _mm256_loadu_si256(reinterpret_cast<const __m256i*>(codes + j * count + first));
+          _mm256_loadu_si256(reinterpret_cast<const __m256i*>(codes + j * stride + first));
       const __m256i sum = _mm256_add_epi8(
           _mm256_shuffle_epi8(_mm256_broadcastsi128_si256(_mm_loadu_si128(table)), bytes & mask),
           _mm256_shuffle_epi8(_mm256_broadcastsi128_si256(_mm_loadu_si128(table + 1)),
@@ -294,17 +321,6 @@ void DotPackedAvx2(const int8_t* query, const std::byte* const* rows, size_t cou
   PackedSums<4>(query, rows, count, bytes, sums);
 }
 
-// A panel stays in the L1 cache while all rows are multiplied by it.
-void DotPanelsAvx2(const int16_t* rows, size_t row_count, const int16_t* panels,
-                   size_t column_count, size_t length, uint32_t* products) {
-  for (size_t column = 0; column < column_count; column += kPanelColumns) {
-    for (size_t row = 0; row < row_count; row += kTileRows) {
-      DotTile(rows + row * length, panels + column * length, length, column_count,
-              products + row * column_count + column);
-    }
-  }
-}
-
-constexpr Kernels kAvx2Kernels = MakeKernels("avx2", DotPackedAvx2, DotPanelsAvx2);
+constexpr Kernels kAvx2Kernels = MakeKernels("avx2", DotPackedAvx2);
 
 }  // namespace vectron::index

@@ -2,8 +2,11 @@
 
 // Shared implementation of kernels_avx512.cc and kernels_avx512_vnni.cc. Before including this
 // file, each defines MultiplyAdd(sum, a, b), which multiplies 16-bit lanes and adds adjacent
-// products to the 32-bit lanes of `sum`. The unnamed namespace gives each file its own copy of the
-// functions below. See kernels.h for what they compute and for their parameters.
+// products to the 32-bit lanes of `sum`. It also defines AddLevelProducts(sum, levels,
+// coordinates), which multiplies bytes for up to kLevelRunLength components, and
+// WidenLevelSums(sum), which returns the total in 32-bit lanes. The unnamed namespace gives each
+// file its own copy of the functions below. See kernels.h for what they compute and for their
+// parameters.
 
 namespace vectron::index {
 namespace {
@@ -178,8 +181,58 @@ void QuantizeScaledQuery(const float* query, const float* step, float scale, siz
   }
 }
 
-void SumNibbles(const uint8_t* tables, const uint8_t* codes, size_t row_count, size_t count,
-                uint16_t* sums) {
+// One step of a panel fills a register. Two steps at a time keep enough sums in flight.
+inline void DotTile(const int16_t* rows, const int16_t* panel, size_t length, size_t stride,
+                    uint32_t* products) {
+  __m512i sums[2][kTileRows] = {};
+  const auto step = [&](size_t d, __m512i* sum) {
+    const __m512i columns = _mm512_loadu_si512(panel + d * kPanelColumns);
+#pragma GCC unroll 4
+    for (size_t r = 0; r < kTileRows; ++r) {
+      const __m512i pair =
+          _mm512_maskz_broadcastd_epi32(0xFFFF, _mm_loadu_si32(rows + r * length + d));
+      sum[r] = MultiplyAdd(sum[r], pair, columns);
+    }
+  };
+  size_t d = 0;
+  for (; d + 4 <= length; d += 4) {
+    step(d, sums[0]);
+    step(d + 2, sums[1]);
+  }
+  if (d < length) step(d, sums[0]);
+#pragma GCC unroll 4
+  for (size_t r = 0; r < kTileRows; ++r)
+    _mm512_storeu_si512(products + r * stride, _mm512_add_epi32(sums[0][r], sums[1][r]));
+}
+
+inline void DotLevelTile(const int8_t* const* rows, const uint8_t* panel, size_t length,
+                         size_t stride, int32_t* products) {
+  __m512i totals[kTileRows] = {};
+  for (size_t first = 0; first < length; first += kLevelRunLength) {
+    const size_t end = length - first < kLevelRunLength ? length : first + kLevelRunLength;
+    __m512i sums[2][kTileRows] = {};
+    for (size_t d = first; d < end; d += 8) {
+#pragma GCC unroll 8
+      for (size_t i = 0; i < 2 * kTileRows; ++i) {
+        const size_t at = d + i / kTileRows * 4;
+        __m512i& sum = sums[i / kTileRows][i % kTileRows];
+        sum = AddLevelProducts(
+            sum, _mm512_loadu_si512(panel + at * kPanelColumns),
+            _mm512_maskz_broadcastd_epi32(0xFFFF, _mm_loadu_si32(rows[i % kTileRows] + at)));
+      }
+    }
+#pragma GCC unroll 8
+    for (size_t i = 0; i < 2 * kTileRows; ++i) {
+      __m512i& total = totals[i % kTileRows];
+      total = _mm512_add_epi32(total, WidenLevelSums(sums[i / kTileRows][i % kTileRows]));
+    }
+  }
+#pragma GCC unroll 4
+  for (size_t r = 0; r < kTileRows; ++r) _mm512_storeu_si512(products + r * stride, totals[r]);
+}
+
+void SumNibbles(const uint8_t* tables, const uint8_t* codes, size_t row_count, size_t stride,
+                size_t count, uint16_t* sums) {
   const __m512i mask = _mm512_set1_epi8(15);
   for (size_t first = 0; first < count; first += 64) {
     // A 16-bit lane has two codes. `both` gets the even one's sum plus 256 times the odd one's.
@@ -187,7 +240,7 @@ void SumNibbles(const uint8_t* tables, const uint8_t* codes, size_t row_count, s
     __m512i odd = _mm512_setzero_si512();
     for (size_t j = 0; j < row_count; ++j) {
       const auto* const table = reinterpret_cast<const __m128i*>(tables + 32 * j);
-      const __m512i bytes = _mm512_loadu_si512(codes + j * count + first);
+      const __m512i bytes = _mm512_loadu_si512(codes + j * stride + first);
       const __m512i sum = _mm512_add_epi8(
           _mm512_shuffle_epi8(_mm512_maskz_broadcast_i32x4(0xFFFF, _mm_loadu_si128(table)),
                               bytes & mask),

@@ -12,6 +12,12 @@ inline __m512i MultiplyAdd(__m512i sum, __m512i a, __m512i b) {
   return _mm512_dpwssd_epi32(sum, a, b);
 }
 
+inline __m512i AddLevelProducts(__m512i sum, __m512i levels, __m512i coordinates) {
+  return _mm512_dpbusd_epi32(sum, levels, coordinates);
+}
+
+inline __m512i WidenLevelSums(__m512i sum) { return sum; }
+
 }  // namespace
 }  // namespace vectron::index
 
@@ -19,6 +25,6 @@ inline __m512i MultiplyAdd(__m512i sum, __m512i a, __m512i b) {
 
 namespace vectron::index {
 
-constexpr Kernels kAvx512VnniKernels = MakeKernels("avx512vnni", DotPackedAvx2, DotPanelsAvx2);
+constexpr Kernels kAvx512VnniKernels = MakeKernels("avx512vnni", DotPackedAvx2);
 
 }  // namespace vectron::index

@@ -35,6 +35,11 @@ inline void CodeSums(const int16_t* query, const int16_t* weights, const std::by
 template <FloatMetric kMetric>
 inline void FloatSums(const float* query, const std::byte* const* rows, size_t count,
                       size_t dimension, float* sums, float* squares);
+// These multiply kTileRows rows by one panel. The rows of `products` are `stride` apart.
+inline void DotTile(const int16_t* rows, const int16_t* panel, size_t length, size_t stride,
+                    uint32_t* products);
+inline void DotLevelTile(const int8_t* const* rows, const uint8_t* panel, size_t length,
+                         size_t stride, int32_t* products);
 std::remove_pointer_t<decltype(Kernels::l1_codes)> L1Codes;
 std::remove_pointer_t<decltype(Kernels::sum_nibbles)> SumNibbles;
 std::remove_pointer_t<decltype(Kernels::encode)> Encode;
@@ -53,9 +58,31 @@ void FloatSumsWithoutNorms(const float* query, const std::byte* const* rows, siz
   FloatSums<kMetric>(query, rows, count, dimension, sums, nullptr);
 }
 
-// Returns the table of the including file. An instruction set may borrow the last two kernels.
-constexpr Kernels MakeKernels(const char* name, decltype(Kernels::dot_packed) dot_packed,
-                              decltype(Kernels::dot_panels) dot_panels) {
+// A 16-bit lane can add up pairs of products of levels for this many components.
+inline constexpr size_t kLevelRunLength = 256;
+
+inline void DotPanels(const int16_t* rows, size_t row_count, const int16_t* panels,
+                      size_t column_count, size_t length, uint32_t* products) {
+  for (size_t column = 0; column < column_count; column += kPanelColumns) {
+    for (size_t row = 0; row < row_count; row += kTileRows) {
+      DotTile(rows + row * length, panels + column * length, length, column_count,
+              products + row * column_count + column);
+    }
+  }
+}
+
+inline void DotLevelPanels(const int8_t* const* rows, size_t row_count, const uint8_t* panels,
+                           size_t column_count, size_t length, int32_t* products) {
+  for (size_t column = 0; column < column_count; column += kPanelColumns) {
+    for (size_t row = 0; row < row_count; row += kTileRows) {
+      DotLevelTile(rows + row, panels + column * length, length, column_count,
+                   products + row * column_count + column);
+    }
+  }
+}
+
+// Returns the table of the including file. An instruction set may borrow `dot_packed`.
+constexpr Kernels MakeKernels(const char* name, decltype(Kernels::dot_packed) dot_packed) {
   return {.name = name,
           .l2_codes = UnweightedCodeSums<CodeMetric::kL2, uint32_t>,
           .l2_weighted_codes = CodeSums<CodeMetric::kL2Weighted>,
@@ -63,7 +90,8 @@ constexpr Kernels MakeKernels(const char* name, decltype(Kernels::dot_packed) do
           .l1_codes = L1Codes,
           .l1_weighted_codes = CodeSums<CodeMetric::kL1Weighted>,
           .dot_packed = dot_packed,
-          .dot_panels = dot_panels,
+          .dot_panels = DotPanels,
+          .dot_level_panels = DotLevelPanels,
           .sum_nibbles = SumNibbles,
           .l2_floats = FloatSumsWithoutNorms<FloatMetric::kL2>,
           .l1_floats = FloatSumsWithoutNorms<FloatMetric::kL1>,

@@ -14,6 +14,11 @@ inline uint32x4_t AddSquares(uint32x4_t sum, uint8x16_t a) { return vdotq_u32(su
 // Adds the 16 bytes of `a` to the four lanes of `sum`.
 inline uint32x4_t AddSum(uint32x4_t sum, uint8x16_t a) { return vdotq_u32(sum, a, vdupq_n_u8(1)); }
 
+// Adds four adjacent products of small bytes to each lane of `sum`.
+inline int32x4_t AddProducts(int32x4_t sum, int8x16_t a, int8x16_t b) {
+  return vdotq_s32(sum, a, b);
+}
+
 }  // namespace
 }  // namespace vectron::index
 
@@ -21,6 +26,6 @@ inline uint32x4_t AddSum(uint32x4_t sum, uint8x16_t a) { return vdotq_u32(sum, a
 
 namespace vectron::index {
 
-constexpr Kernels kNeonDotprodKernels = MakeKernels("neondotprod", DotPackedPortable, DotPanels);
+constexpr Kernels kNeonDotprodKernels = MakeKernels("neondotprod", DotPackedPortable);
 
 }  // namespace vectron::index

@@ -53,9 +53,10 @@ inline void DifferenceSums(const LoadQuery& load_query, const std::byte* const* 
   }
 }
 
-// Multiplies kTileRows rows by one panel. The rows of `products` are `stride` apart.
-inline void DotTile(const uint16_t* rows, const uint16_t* panel, size_t length, size_t stride,
-                    uint32_t* products) {
+inline void DotTile(const int16_t* signed_rows, const int16_t* signed_panel, size_t length,
+                    size_t stride, uint32_t* products) {
+  const auto* const rows = reinterpret_cast<const uint16_t*>(signed_rows);
+  const auto* const panel = reinterpret_cast<const uint16_t*>(signed_panel);
   uint32x4_t sums[kTileRows][4] = {};
   for (size_t d = 0; d < length; d += 2) {
     // These loads separate component d of eight columns from component d + 1.
@@ -78,14 +79,23 @@ inline void DotTile(const uint16_t* rows, const uint16_t* panel, size_t length, 
   }
 }
 
-void DotPanels(const int16_t* rows, size_t row_count, const int16_t* panels, size_t column_count,
-               size_t length, uint32_t* products) {
-  for (size_t column = 0; column < column_count; column += kPanelColumns) {
-    for (size_t row = 0; row < row_count; row += kTileRows) {
-      DotTile(reinterpret_cast<const uint16_t*>(rows + row * length),
-              reinterpret_cast<const uint16_t*>(panels + column * length), length, column_count,
-              products + row * column_count + column);
+inline void DotLevelTile(const int8_t* const* rows, const uint8_t* panel, size_t length,
+                         size_t stride, int32_t* products) {
+  int32x4_t sums[kTileRows][4] = {};
+  for (size_t d = 0; d < length; d += 4) {
+    const int8x16x4_t levels =
+        vld1q_s8_x4(reinterpret_cast<const int8_t*>(panel) + d * kPanelColumns);
+#pragma GCC unroll 4
+    for (size_t r = 0; r < kTileRows; ++r) {
+      int32_t word = 0;
+      __builtin_memcpy(&word, rows[r] + d, sizeof(word));
+      const int8x16_t four = vreinterpretq_s8_s32(vdupq_n_s32(word));
+#pragma GCC unroll 4
+      for (size_t i = 0; i < 4; ++i) sums[r][i] = AddProducts(sums[r][i], levels.val[i], four);
     }
+  }
+  for (size_t r = 0; r < kTileRows; ++r) {
+    for (size_t i = 0; i < 4; ++i) vst1q_s32(products + r * stride + 4 * i, sums[r][i]);
   }
 }
 
@@ -231,13 +241,13 @@ void QuantizeScaledQuery(const float* query, const float* step, float scale, siz
   kScalarKernels.quantize_scaled_query(query + d, step + d, scale, dimension - d, factors + d);
 }
 
-void SumNibbles(const uint8_t* tables, const uint8_t* codes, size_t row_count, size_t count,
-                uint16_t* sums) {
+void SumNibbles(const uint8_t* tables, const uint8_t* codes, size_t row_count, size_t stride,
+                size_t count, uint16_t* sums) {
   for (size_t first = 0; first < count; first += 16) {
     uint16x8_t low = vdupq_n_u16(0);
     uint16x8_t high = vdupq_n_u16(0);
     for (size_t j = 0; j < row_count; ++j) {
-      const uint8x16_t bytes = vld1q_u8(codes + j * count + first);
+      const uint8x16_t bytes = vld1q_u8(codes + j * stride + first);
       const uint8x16_t sum =
           vaddq_u8(vqtbl1q_u8(vld1q_u8(tables + 32 * j), vandq_u8(bytes, vdupq_n_u8(15))),
                    vqtbl1q_u8(vld1q_u8(tables + 32 * j + 16), vshrq_n_u8(bytes, 4)));

@@ -58,20 +58,30 @@ float Sum(size_t dimension, Term term) {
 
 float Square(float x) { return x * x; }
 
-void DotPanels(const int16_t* rows, size_t row_count, const int16_t* panels, size_t column_count,
-               size_t length, uint32_t* products) {
-  for (size_t first = 0; first < column_count; first += kPanelColumns) {
-    for (size_t r = 0; r < row_count; ++r) {
-      const int16_t* const row = rows + r * length;
-      uint32_t sums[kPanelColumns] = {};
-      for (size_t d = 0; d < length; d += 2) {
-        const int16_t* const pairs = panels + first * length + d * kPanelColumns;
-        for (size_t c = 0; c < kPanelColumns; ++c) {
-          sums[c] += static_cast<uint32_t>(row[d] * pairs[2 * c] + row[d + 1] * pairs[2 * c + 1]);
-        }
+inline void DotTile(const int16_t* rows, const int16_t* panel, size_t length, size_t stride,
+                    uint32_t* products) {
+  for (size_t r = 0; r < kTileRows; ++r) {
+    const int16_t* const row = rows + r * length;
+    uint32_t sums[kPanelColumns] = {};
+    for (size_t d = 0; d < length; d += 2) {
+      const int16_t* const pairs = panel + d * kPanelColumns;
+      for (size_t c = 0; c < kPanelColumns; ++c) {
+        sums[c] += static_cast<uint32_t>(row[d] * pairs[2 * c] + row[d + 1] * pairs[2 * c + 1]);
       }
-      for (size_t c = 0; c < kPanelColumns; ++c) products[r * column_count + first + c] = sums[c];
     }
+    for (size_t c = 0; c < kPanelColumns; ++c) products[r * stride + c] = sums[c];
+  }
+}
+
+inline void DotLevelTile(const int8_t* const* rows, const uint8_t* panel, size_t length,
+                         size_t stride, int32_t* products) {
+  for (size_t r = 0; r < kTileRows; ++r) {
+    int32_t sums[kPanelColumns] = {};
+    for (size_t d = 0; d < length; d += 4) {
+      for (size_t i = 0; i < 4 * kPanelColumns; ++i)
+        sums[i / 4] += rows[r][d + i % 4] * panel[d * kPanelColumns + i];
+    }
+    for (size_t c = 0; c < kPanelColumns; ++c) products[r * stride + c] = sums[c];
   }
 }
 
@@ -139,10 +149,10 @@ void PackedSums(const int8_t* query, const std::byte* const* rows, size_t count,
   }
 }
 
-void SumNibbles(const uint8_t* tables, const uint8_t* codes, size_t row_count, size_t count,
-                uint16_t* sums) {
+void SumNibbles(const uint8_t* tables, const uint8_t* codes, size_t row_count, size_t stride,
+                size_t count, uint16_t* sums) {
   for (size_t i = 0; i < count; ++i) sums[i] = 0;
-  for (size_t j = 0; j < row_count; ++j, tables += 32, codes += count) {
+  for (size_t j = 0; j < row_count; ++j, tables += 32, codes += stride) {
     for (size_t i = 0; i < count; ++i)
       sums[i] = static_cast<uint16_t>(sums[i] + tables[codes[i] & 15] + tables[16 + codes[i] / 16]);
   }
@@ -157,6 +167,6 @@ void DotPackedPortable(const int8_t* query, const std::byte* const* rows, size_t
   PackedSums<4>(query, rows, count, bytes, sums);
 }
 
-constexpr Kernels kScalarKernels = MakeKernels("scalar", DotPackedPortable, DotPanels);
+constexpr Kernels kScalarKernels = MakeKernels("scalar", DotPackedPortable);
 
 }  // namespace vectron::index

@@ -229,6 +229,36 @@ TEST_P(KernelsTest, MatrixProductIsExactModulo32Bits) {
   }
 }
 
+TEST_P(KernelsTest, ProductOfLevelPanelsIsExact) {
+  constexpr size_t kRowCount = 2 * kTileRows;
+  constexpr size_t kColumnCount = 3 * kPanelColumns;
+  Random random(1);
+  for (const size_t length : {32, 256, 288, 3072}) {
+    // The first row and column have the extreme values, which would overflow a 16-bit sum.
+    std::vector<std::vector<int8_t>> rows(kRowCount, std::vector<int8_t>(length, -15));
+    std::vector<const int8_t*> pointers;
+    for (std::vector<int8_t>& row : rows) {
+      for (size_t d = 0; !pointers.empty() && d < length; ++d)
+        row[d] = static_cast<int8_t>(Between(random, -15, 15));
+      pointers.push_back(row.data());
+    }
+    std::vector<uint8_t> panels(kColumnCount * length);
+    std::vector<int32_t> expected(kRowCount * kColumnCount);
+    for (size_t c = 0; c < kColumnCount; ++c) {
+      uint8_t* const panel = &panels[c / kPanelColumns * kPanelColumns * length];
+      for (size_t d = 0; d < length; ++d) {
+        const int x = c == 0 ? 15 : Between(random, 0, 15);
+        panel[(d / 4 * kPanelColumns + c % kPanelColumns) * 4 + d % 4] = static_cast<uint8_t>(x);
+        for (size_t r = 0; r < kRowCount; ++r) expected[r * kColumnCount + c] += x * rows[r][d];
+      }
+    }
+    std::vector<int32_t> products(expected.size(), 1);
+    kernels().dot_level_panels(pointers.data(), kRowCount, panels.data(), kColumnCount, length,
+                               products.data());
+    EXPECT_EQ(products, expected) << length;
+  }
+}
+
 TEST_P(KernelsTest, SumOfNibblesIsExact) {
   Random random(1);
   for (const size_t row_count : {size_t{1}, size_t{96}, kNibbleRowsMax}) {
@@ -236,14 +266,14 @@ TEST_P(KernelsTest, SumOfNibblesIsExact) {
       std::vector<uint8_t> tables(32 * row_count);
       for (uint8_t& entry : tables)
         entry = count == 64 ? 127 : static_cast<uint8_t>(random.Below(128));
-      std::vector<uint8_t> codes(row_count * count + kNibbleLanesMax);
+      std::vector<uint8_t> codes(row_count * (count + 3) + kNibbleLanesMax);
       for (uint8_t& byte : codes) byte = static_cast<uint8_t>(random.Below(256));
       std::vector<uint16_t> sums(count + kNibbleLanesMax);
-      kernels().sum_nibbles(tables.data(), codes.data(), row_count, count, sums.data());
+      kernels().sum_nibbles(tables.data(), codes.data(), row_count, count + 3, count, sums.data());
       for (size_t i = 0; i < count; ++i) {
         int expected = 0;
         for (size_t j = 0; j < row_count; ++j) {
-          const uint8_t byte = codes[j * count + i];
+          const uint8_t byte = codes[j * (count + 3) + i];
           expected += tables[32 * j + byte % 16] + tables[32 * j + 16 + byte / 16];
         }
         ASSERT_EQ(sums[i], expected) << row_count << " rows, code " << i << " of " << count;

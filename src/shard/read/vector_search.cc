@@ -57,6 +57,7 @@ StatusOr<VectorSearch::Hits> VectorSearch::FindByVector() {
   if (selected_.has_value() && selected_->empty()) return Hits();
 
   index::SearchOptions options = MakeOptions(config);
+  options.trusts_error_bounds = !options.exact || options.effort.is_reference;
   if (!config.is_sparse() && !limits_.tenant.empty())
     options.exact |= matching_count <= kExactMatchesPerWidth * options.Width();
   const bool is_later_page =

@@ -37,10 +37,12 @@ struct FieldKinds {
   // These two are the same if the settings pin the kind.
   const IndexKind* fastest;
   const IndexKind* smallest;
+  IndexPtr index = nullptr;  // The one that serves it. Null just after the field was added.
 };
 
 std::vector<FieldKinds> FieldsOf(const ShardState& state, const ReadView& view) {
   const Schema& schema = view.schema();
+  const IndexSet::Members members = state.indexes.members();
   std::vector<FieldKinds> fields;
   for (size_t number = 0; number < schema.size(); ++number) {
     if (schema.field_state(number).is_vacant || schema.vector(number).is_sparse()) continue;
@@ -52,6 +54,12 @@ std::vector<FieldKinds> FieldsOf(const ShardState& state, const ReadView& view) 
     fields.push_back({number, settings,
                       std::max<uint64_t>(view.state.totals.vector_counts[number], 1),
                       &index::KindOf(schema.vector(number)), kinds.front(), kinds.back()});
+    for (const IndexSet::Member& member : *members) {
+      if (member.role == IndexSet::Role::kServing && member.index->definition().has_field() &&
+          member.index->definition().field_number() == number) {
+        fields.back().index = member.index;
+      }
+    }
   }
   return fields;
 }
@@ -87,6 +95,15 @@ StatusOr<bool> DropForSmaller(ShardState& state, size_t field_number, const Inde
     return true;
   }
   return false;
+}
+
+// Gives an index that is yet to be loaded narrower codes, until it fits into the spare memory.
+// Returns whether it has changed anything.
+bool NarrowToFit(Index& index, uint64_t count, const MemoryGovernor& memory) {
+  bool has_narrowed = false;
+  while (index.ExpectedBytes(count) > memory.SpareBytes() && index.NarrowCodes())
+    has_narrowed = true;
+  return has_narrowed;
 }
 
 // Call when a serving index of `bytes` does not fit. Returns whether to stop waiting for memory.
@@ -129,6 +146,8 @@ StatusOr<bool> ReserveOrReplace(ShardState& state, const IndexSet::Member& membe
                         : field->Difference(kind, field->smallest) >
                               context.options.large_index_bytes / kWorthwhileSavingDivisor;
   const MemoryNeed need = has_alternative ? MemoryNeed::kPreferred : MemoryNeed::kRequired;
+  if (IsRebuild(member) && loaded_bytes == 0 && NarrowToFit(index, field->count, *context.memory))
+    return ReserveOrReplace(state, member);
   const Status reserved = index.reservation.ReclaimAndResize(bytes, need);
   if (reserved.ok()) {
     state.short_of_memory_since = TimePoint::max();
@@ -141,6 +160,12 @@ StatusOr<bool> ReserveOrReplace(ShardState& state, const IndexSet::Member& membe
       context.memory->Fits(rebuilt_bytes, need)) {
     state.indexes.Rebuild(member.index);
     return false;
+  }
+  const uint64_t narrowable_bytes = index.WidthOfCodes(field->count).narrowable_bytes;
+  if (loaded_bytes == 0 && narrowable_bytes > 0 &&
+      context.memory->Fits(bytes - std::min(bytes, narrowable_bytes), need)) {
+    if (!IsShortageLasting(state, bytes)) return reserved;
+    if (NarrowToFit(index, field->count, *context.memory)) return ReserveOrReplace(state, member);
   }
   // The user may have changed the settings, for example the quantization, to make the index fit.
   const bool may_keep_kind = field->BytesOf(kind) < rebuilt_bytes &&
@@ -158,9 +183,23 @@ IndexSizes IndexSizesOf(const ShardState& state) {
   const IndexSet::Members members = state.indexes.members();
   IndexSizes sizes;
   for (const FieldKinds& field : FieldsOf(state, *view)) {
-    sizes.shrinkable_bytes += field.Difference(field.serving, field.smallest);
-    if (field.fastest != field.smallest)
-      sizes.growth_bytes += field.Difference(field.fastest, field.serving);
+    const index::CodeWidth width =
+        field.index != nullptr ? field.index->WidthOfCodes(field.count) : index::CodeWidth();
+    // The kinds' estimates are for the widest codes.
+    const uint64_t difference = field.Difference(field.serving, field.smallest);
+    sizes += {.shrinkable_bytes = std::max(difference - std::min(difference, width.saved_bytes),
+                                           width.narrowable_bytes),
+              .narrowable_bytes = width.narrowable_bytes,
+              .narrowest_code_bytes = width.narrowest_code_bytes,
+              .wider_code_bytes = width.wider_code_bytes,
+              .is_narrowing = width.is_narrowing};
+    if (field.fastest != field.smallest) {
+      // A graph returns as soon as it fits with codes that are good for nearly all data.
+      FieldKinds compact = field;
+      if (field.settings.quantization == Quantization::kAuto)
+        compact.settings.quantization = Quantization::kRabitq4;
+      sizes.growth_bytes += compact.Difference(field.fastest, field.serving);
+    }
     const Index* const replacement = ReplacementOf(field, members);
     if (replacement == nullptr) continue;
     const IndexKind* const next = &index::KindOf(replacement->settings());
@@ -172,6 +211,13 @@ IndexSizes IndexSizesOf(const ShardState& state) {
 
 Status SetIndexSize(ShardState& state, IndexSize size) {
   const ReadViewPtr view = state.view();
+  if (size == IndexSize::kNarrowestCodes || size == IndexSize::kWiderCodes) {
+    for (const FieldKinds& field : FieldsOf(state, *view)) {
+      if (field.index == nullptr || !field.index->is_current) continue;
+      size == IndexSize::kWiderCodes ? field.index->WidenCodes() : field.index->NarrowCodes();
+    }
+    return OkStatus();
+  }
   // Nobody searches the target of a resharding while it is being filled.
   if (size == IndexSize::kSmallest && view->state.resharding.is_filling())
     size = IndexSize::kSmallestAtOnce;

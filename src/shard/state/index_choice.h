@@ -22,6 +22,7 @@ bool IsRebuild(const IndexSet::Member& member);
 // If a serving index does not fit, even after idle shards have been unloaded, this tries in order:
 // - building it from the store, if its saved files have many points that were deleted since
 // - waiting up to ShardState::memory_wait for other shards to become idle
+// - narrower codes, which keeps the links of a graph
 // - the declared settings, if they have been changed to need less than those of the index
 // - the smallest kind of index that the field allows.
 // Returns false if it has put another index in the place of this one, and MEMORY_FULL if the caller
@@ -30,7 +31,7 @@ StatusOr<bool> ReserveOrReplace(ShardState& state, const IndexSet::Member& membe
 
 // Returns what changing the kinds would save or cost. Leaves IndexSizes::memory_bytes at 0.
 IndexSizes IndexSizesOf(const ShardState& state);
-// Declares the indexes of that size. The indexer builds them.
+// Declares the indexes of that size, which the indexer then builds, or changes their codes.
 Status SetIndexSize(ShardState& state, IndexSize size);
 
 // While an index is being replaced for lack of memory, it must not grow faster than its replacement

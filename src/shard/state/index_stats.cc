@@ -49,6 +49,14 @@ ShardStats StatsOf(const ShardState& state) {
   for (const IndexSet::Member& member : *members) {
     stats.store_bytes += member.index->Stats().disk_bytes;
     const IndexDefinition& definition = member.index->definition();
+    const index::CodeWidth width =
+        member.index->WidthOfCodes(totals.vector_counts[definition.field_number()]);
+    // The members can be newer than the view.
+    if (member.role == IndexSet::Role::kServing && !width.reason.empty() &&
+        definition.field_number() < view->schema().size()) {
+      stats.codes.push_back({view->schema().vector(definition.field_number()).name, width.bits,
+                             std::string(width.reason)});
+    }
     if (member.index->has_vector_field()) {
       uint64_t& count = unindexed[definition.field_number()];
       count = std::max(

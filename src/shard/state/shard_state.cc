@@ -208,6 +208,8 @@ void ShardState::PublishIndexes() {
 
 void ShardState::Publish(std::shared_ptr<const Store> store, const StoreState& state,
                          LiveNumbersPtr live) {
+  if (const ShardDescriptorPtr& descriptor = store->descriptor())
+    indexes.context().collection_share = descriptor->range.Fraction();
   const auto next = std::make_shared<ReadView>(
       ReadView{std::move(store), database().NewSnapshot(), state, live, indexes.members()});
   next->indexes.reserve(next->members->size());

@@ -302,6 +302,21 @@ void WriteEmbeddingModels(const CollectionConfig& config, JsonWriter* json) {
   json->End('}');
 }
 
+// Writes which codes the graphs of a dense field use, and why.
+void WriteCodes(const VectorConfig& field, const ShardStats& stats, JsonWriter* json) {
+  const auto write = [json](uint32_t bits, std::string_view reason) {
+    json->Key("codes").Begin('{').Key("bits").Value(bits).Key("reason").Value(reason).End('}');
+  };
+  for (const FieldCodes& codes : stats.codes) {
+    if (codes.field == field.name) return write(codes.bits, codes.reason);
+  }
+  const std::vector<std::string>& lists = stats.ivf_fields;
+  if (field.quantization != Quantization::kAuto &&
+      std::find(lists.begin(), lists.end(), field.name) == lists.end()) {
+    write(BitsPerDimension(GraphQuantizationOf(field)), "configured");
+  }
+}
+
 void WriteConfig(const cluster::CollectionInfo& info, JsonWriter* json) {
   Declared shown = ReportedSettings({info.config, info.attributes});
   json->Key("config").Begin('{');
@@ -314,7 +329,8 @@ void WriteConfig(const cluster::CollectionInfo& info, JsonWriter* json) {
   // Clients expect a null quantization_config if quantization is disabled, but in a create request
   // null selects the default quantization. The extra "quantization" member keeps quantization
   // disabled if this config is reused to create a collection.
-  if (!is_quantized) json->Key("quantization_config").Null().Key("quantization").Value("Disabled");
+  if (!shown.has_quantization_config()) json->Key("quantization_config").Null();
+  if (!is_quantized) json->Key("quantization").Value("Disabled");
   const std::string strict_mode = StrictModeJson(info.attributes.strict_mode);
   if (!strict_mode.empty()) json->Key("strict_mode_config").Raw(strict_mode);
   WriteMessageFields(info.attributes.policies, json);
@@ -363,7 +379,7 @@ StatusOr<cluster::CollectionSettings> ParseCreateCollection(std::string name,
   config.name = std::move(name);
   for (VectorSettings& vector : request.vectors) {
     (*request.declared.mutable_fields())[vector.config.name] = std::move(vector.declared);
-    config.vectors.push_back(std::move(vector.config));
+    config.vectors.push_back(WithDefaultQuantization(std::move(vector.config)));
   }
   cluster::CollectionSettings settings{std::move(config), std::move(request.attributes)};
   ApplyDeclaredSettings(request.declared, &settings);
@@ -393,7 +409,8 @@ Status ApplyCreateVectorField(const VectorSettings& vector, cluster::CollectionS
   const std::string& name = vector.config.name;
   const CollectionConfig before = settings->config;
   DeclareSettingsInEffect(settings);
-  VECTRON_RETURN_IF_ERROR(AddVectorField(vector.config, &settings->config));
+  VECTRON_RETURN_IF_ERROR(
+      AddVectorField(WithDefaultQuantization(vector.config), &settings->config));
   Declared patch;
   (*patch.mutable_fields())[name] = vector.declared;
   ApplyDeclaredSettings(patch, settings);
@@ -432,7 +449,9 @@ std::string WriteCollectionInfo(const gateway::CollectionInfoWithStats& report,
         std::count(stats.ivf_fields.begin(), stats.ivf_fields.end(), field.name));
     json.Key(field.name).Begin('{').Key("kind").Value(count > 0 ? "ivf" : "hnsw");
     json.Key("reason").Value(IndexReasonOf(field, count > 0));
-    json.Key("ivf_shards_count").Value(count).End('}');
+    json.Key("ivf_shards_count").Value(count);
+    WriteCodes(field, stats, &json);
+    json.End('}');
   }
   json.End('}');
   WriteDerivedVectors(report, &json);

@@ -25,6 +25,7 @@ Quantization QuantizationOf(const Quantizer& declared) {
   if (declared.has_product()) return kProduct[declared.product().compression()];
   if (declared.has_binary()) return kBinary[declared.binary().encoding()];
   if (declared.has_turbo()) return kTurbo[declared.turbo().bits()];
+  if (declared.has_automatic()) return kAuto;
   return declared.has_disabled() ? kNone : kSq8;
 }
 
@@ -34,6 +35,9 @@ Quantizer QuantizerFor(Quantization quantization) {
   switch (quantization) {
     case Quantization::kNone:
       declared.set_disabled(true);
+      break;
+    case Quantization::kAuto:
+      declared.set_automatic(true);
       break;
     case Quantization::kSq8:
       declared.mutable_scalar()->set_type(Quantizer::Scalar::TYPE_INT8);
@@ -77,8 +81,13 @@ VectorConfig WithDeclaredIndex(VectorConfig vector, const Declared::Field& own,
     if (!HasDefaultValue(declared, *field)) value = std::clamp(value, range.min, range.max);
     SetSetting(*field, value, &vector.index);
   }
-  vector.quantization = QuantizationOf(
-      own.has_quantization_config() ? own.quantization_config() : collection.quantization_config());
+  if (own.has_quantization_config()) {
+    vector.quantization = QuantizationOf(own.quantization_config());
+  } else if (collection.has_quantization_config()) {
+    vector.quantization = QuantizationOf(collection.quantization_config());
+  } else if (vector.quantization != Quantization::kAuto) {
+    vector.quantization = Quantization::kSq8;  // The default of version 2.0.
+  }
   return vector;
 }
 
@@ -177,24 +186,30 @@ Declared ReportedSettings(cluster::CollectionSettings settings) {
   if (!shown.has_quantization_config()) {
     *shown.mutable_quantization_config() = QuantizerFor(defaults.quantization);
   }
-  // Qdrant's format cannot say that a field is not quantized although its collection is. In that
-  // case, show the collection's quantization on each field that uses it, and none on the
-  // collection.
-  const bool has_unquantized_field =
-      std::any_of(vectors.begin(), vectors.end(), [](const VectorConfig& vector) {
-        return !vector.is_sparse() && vector.quantization == Quantization::kNone;
-      });
+  // Qdrant's format has no name for automatic or no quantization, and cannot say that a field lacks
+  // the quantization of its collection. If there is such a field, show the collection's
+  // quantization on each field that uses it, and none on the collection.
+  const auto has_field_with = [&vectors](Quantization quantization) {
+    return std::any_of(vectors.begin(), vectors.end(), [&](const VectorConfig& vector) {
+      return !vector.is_sparse() && vector.quantization == quantization;
+    });
+  };
+  const bool has_unquantized_field = has_field_with(Quantization::kNone);
+  const bool is_shown_by_field = has_unquantized_field || has_field_with(Quantization::kAuto) ||
+                                 shown.quantization_config().has_automatic();
   for (const VectorConfig& vector : vectors) {
     DeclareDifferences(vector, &shown);
     Declared::Field& own = (*shown.mutable_fields())[vector.name];
     if (vector.is_sparse()) continue;
-    if (has_unquantized_field && !own.has_quantization_config()) {
+    if (is_shown_by_field && !own.has_quantization_config()) {
       *own.mutable_quantization_config() = shown.quantization_config();
     }
-    if (own.quantization_config().has_disabled()) own.clear_quantization_config();
+    if (own.quantization_config().has_disabled() || own.quantization_config().has_automatic())
+      own.clear_quantization_config();
     if (own.hnsw_config().m_is_zero()) own.mutable_hnsw_config()->set_m(0);
     ReportPlacement(vector, &own);
   }
+  if (is_shown_by_field) shown.clear_quantization_config();
   if (has_unquantized_field) shown.mutable_quantization_config()->set_disabled(true);
   if (hnsw->m_is_zero()) hnsw->set_m(0);
   if (shown.rescoring_strategy() == Declared::RESCORING_AUTO) shown.clear_rescoring_strategy();

@@ -32,13 +32,14 @@ Status ReadHnsw(JsonReader* json, model::IndexSettings* hnsw) {
   });
 }
 
-// Reads "Disabled", or an object with one kind of quantization.
+// Reads "Auto", "Disabled", or an object with one kind of quantization.
 Status ReadQuantizer(JsonReader* json, Declared::Quantizer* quantizer) {
   if (json->Peek() == JsonReader::Kind::kString) {
     std::string text;
     VECTRON_RETURN_IF_ERROR(json->ReadString(&text));
-    quantizer->set_disabled(true);
-    return text == "Disabled" ? OkStatus() : json->Error("expected an object or \"Disabled\"");
+    text == "Auto" ? quantizer->set_automatic(true) : quantizer->set_disabled(true);
+    if (text == "Auto" || text == "Disabled") return OkStatus();
+    return json->Error(R"(expected an object, "Auto" or "Disabled")");
   }
   int kind_count = 0;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) {

@@ -28,11 +28,18 @@ constexpr size_t kCandidateCountMin = 32;
 
 // Returns whether the quantization error of `slot` is too large to rank its neighbors, of which
 // `neighbor` is a typical one. This is the case for a clipped vector, and within a cluster that is
-// not much wider than a quantization step. Reads the full vector of `slot` only.
+// not much wider than a quantization step. Reads at most the full vector of `slot`.
 bool IsCodeTooCoarse(const VectorSpace& space, const CodeSet& codes, Slot slot, Slot neighbor) {
   // The error of low-bit codes is always comparable to the distances. They are used unless they
   // can hardly tell the neighbors apart.
-  const double squared_ratio_min = codes.sq8 != nullptr ? 16 : 0.25;
+  constexpr double kLowBitSquaredRatioMin = 0.25;
+  constexpr double kSquaredRatioMin = 16;
+  if (codes.rabitq != nullptr) {
+    thread_local PreparedQuery prepared;
+    codes.rabitq->PrepareCode(codes.Row(slot), &prepared);
+    return codes.rabitq->SquaredDistanceInErrors(prepared, codes.Row(neighbor)) <
+           kLowBitSquaredRatioMin;
+  }
   thread_local std::vector<float> stored;
   thread_local std::vector<float> buffer;
   const size_t dimension = space.dimension();
@@ -50,7 +57,7 @@ bool IsCodeTooCoarse(const VectorSpace& space, const CodeSet& codes, Slot slot, 
     squared_error += (x - exact[d]) * (x - exact[d]);
     squared_distance += (x - other[d]) * (x - other[d]);
   }
-  return squared_distance < squared_ratio_min * squared_error;
+  return squared_distance < kSquaredRatioMin * squared_error;
 }
 
 }  // namespace

@@ -13,7 +13,7 @@ namespace {
 constexpr uint32_t kNoCell = Partition::kNoCell;
 
 constexpr uint64_t kCellSizeMin = 128;
-constexpr size_t kCandidatesPerProbe = 8;
+constexpr size_t kCandidatesPerShare = 8;
 // The nearest leaders are selected from this many lanes (see FindLaneMinima).
 constexpr size_t kLeaderLanes = 128;
 // A cell ignores further members once it has this many times the mean size. Otherwise vectors that
@@ -53,7 +53,7 @@ uint64_t CandidateSearch::EstimateBytes(const HnswOptions& options, uint64_t slo
   // Lists that grow may have twice the capacity that they need.
   constexpr uint64_t kBytesPerSlot = sizeof(uint32_t) + 2 * sizeof(Slot);
   constexpr uint64_t kBytesPerProbe =
-      sizeof(uint32_t) + 2 * sizeof(Probe) + kCandidatesPerProbe * sizeof(Candidate);
+      sizeof(uint32_t) + 2 * sizeof(Probe) + kCandidatesPerShare * sizeof(Candidate);
   const uint64_t cell_count = slot_count / CellSizeFor(slot_count) + 1;
   return slot_count * kBytesPerSlot + cell_count * sizeof(Cell) +
          std::min<uint64_t>(cell_count * options.dimension * sizeof(int16_t), kLeaderCopyBytesMax) +
@@ -77,7 +77,7 @@ CandidateSearch::CandidateSearch(const HnswOptions& options, const Graph& graph,
   leader_matrix_.emplace(scorer_, leaders_, kLeaderCopyBytesMax);
   if (!covers_graph_) return;
   probed_cells_.resize(nodes_.size() * probe_count_, kNoCell);
-  candidates_.resize(probed_cells_.size() * kCandidatesPerProbe, {0, kNoSlot});
+  candidates_.resize(probed_cells_.size() * kCandidatesPerShare, {0, kNoSlot});
 }
 
 // Gives a leader to each cell that has none or whose leader was deleted, and returns which cells
@@ -125,7 +125,7 @@ void CandidateSearch::CollectMembers(const Graph& graph, const std::vector<bool>
 void CandidateSearch::AddMember(Slot slot) {
   std::vector<Slot>& members = cells_[partition_.cell_of[slot]].members;
   const size_t size_max =
-      std::min(partition_.cell_size * kCellSizeFactorMax, kCandidatesPerProbe * kLaneColumnsMax);
+      std::min(partition_.cell_size * kCellSizeFactorMax, kCandidatesPerShare * kLaneColumnsMax);
   if (members.size() < size_max) members.push_back(slot);
 }
 
@@ -182,19 +182,22 @@ void CandidateSearch::Assign(size_t task) {
 void CandidateSearch::PlanScans() {
   for (const Slot slot : unassigned_) AddMember(slot);
   for (Cell& cell : cells_) cell.old_count = cell.members.size();
-  // Cells differ in size, and large ones are probed most often. Limit the members that a node sees.
-  const size_t member_count_max = probe_count_ * partition_.cell_size;
+  const size_t members_per_share = partition_.cell_size * 4 / 3;
   for (size_t node = 0; node < nodes_.size(); ++node) {
     const auto own_range = static_cast<uint32_t>(nodes_[node] / partition_.cell_size);
     const bool is_leader = partition_.leaders[own_range] == nodes_[node];
-    size_t member_count = 0;
-    for (size_t i = node * probe_count_; i < (node + 1) * probe_count_; ++i) {
-      if (probed_cells_[i] == kNoCell) break;
+    const size_t end = (node + 1) * probe_count_;
+    for (size_t i = node * probe_count_, share = i; i < end && probed_cells_[i] != kNoCell; ++i) {
       Cell& cell = cells_[probed_cells_[i]];
       if (is_leader && cell.old_count > 0) cell.new_leader_cells.push_back(own_range);
-      if (cell.members.empty() || member_count >= member_count_max) continue;
-      cell.probes.push_back({static_cast<uint32_t>(i), static_cast<uint32_t>(cell.members.size())});
-      member_count += cell.members.size();
+      if (cell.members.empty() || share == end) continue;
+      // Cells differ in size, and large ones are probed most often. Their number of shares limits
+      // the members that a node sees, and keeps the number of its candidates.
+      const size_t count =
+          std::clamp<size_t>(cell.members.size() / members_per_share, 1, end - share);
+      cell.probes.push_back({static_cast<uint32_t>(share), static_cast<uint32_t>(count),
+                             static_cast<uint32_t>(cell.members.size())});
+      share += count;
     }
     AddMember(nodes_[node]);
   }
@@ -214,21 +217,24 @@ void CandidateSearch::Scan(ScanTask task) {
   // Copying the members pays only if enough rows are multiplied by the copy.
   const DistanceMatrix matrix(scorer_, std::span(cell.members).first(probes.back().member_count),
                               probes.size() >= 2 * kTileRows ? kTaskBytesMax / 2 : 0);
-  const auto node_of = [this](const Probe& probe) { return nodes_[probe.index / probe_count_]; };
+  const auto node_of = [this](const Probe& probe) {
+    return nodes_[probe.first_share / probe_count_];
+  };
   DistanceMatrix::Block block;
   std::array<Slot, DistanceMatrix::kRowsMax> rows;
   for (size_t first = 0; first < probes.size(); first += rows.size()) {
     const size_t count = std::min(rows.size(), probes.size() - first);
     for (size_t r = 0; r < count; ++r) {
       rows[r] = node_of(probes[first + r]);
-      __builtin_prefetch(&candidates_[probes[first + r].index * kCandidatesPerProbe], 1);
+      __builtin_prefetch(&candidates_[probes[first + r].first_share * kCandidatesPerShare], 1);
       const size_t ahead = std::min(first + r + rows.size(), probes.size() - 1);
       scorer_.Prefetch(scorer_.Row(node_of(probes[ahead])));
     }
     matrix.Compute({rows.data(), count}, probes[first + count - 1].member_count, &block);
     for (size_t r = 0; r < count; ++r) {
       const Probe& probe = probes[first + r];
-      const std::span found(&candidates_[probe.index * kCandidatesPerProbe], kCandidatesPerProbe);
+      const std::span found(&candidates_[probe.first_share * kCandidatesPerShare],
+                            probe.share_count * kCandidatesPerShare);
       FindLaneMinima(block.Row(r).first(probe.member_count), found);
       for (Candidate& candidate : found) {
         if (candidate.slot != kNoSlot) candidate.slot = cell.members[candidate.slot];
@@ -264,7 +270,7 @@ void CandidateSearch::MoveToNewLeaders(uint32_t cell_index, const DistanceMatrix
 
 std::span<const Candidate> CandidateSearch::CandidatesOf(size_t node) const {
   if (!covers_graph_) return {};
-  const size_t count = probe_count_ * kCandidatesPerProbe;
+  const size_t count = probe_count_ * kCandidatesPerShare;
   return std::span(candidates_).subspan(node * count, count);
 }
 

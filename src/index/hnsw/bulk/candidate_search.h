@@ -67,7 +67,8 @@ class CandidateSearch {
  private:
   // A new node's visit to a cell.
   struct Probe {
-    uint32_t index;         // Into probed_cells_.
+    uint32_t first_share;  // The shares of candidates_ that it fills.
+    uint32_t share_count;
     uint32_t member_count;  // The number of members that precede the node.
   };
   struct Cell {
@@ -102,7 +103,8 @@ class CandidateSearch {
   std::vector<uint32_t> probed_cells_;
   std::vector<Cell> cells_;
   std::vector<ScanTask> scan_tasks_;
-  std::vector<Candidate> candidates_;  // A fixed number per element of probed_cells_.
+  // Each node has probe_count_ *shares* of a fixed size. A probe of a large cell fills several.
+  std::vector<Candidate> candidates_;
 };
 
 }  // namespace vectron::index

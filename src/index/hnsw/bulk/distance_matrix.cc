@@ -22,9 +22,12 @@ DistanceMatrix::DistanceMatrix(const Scorer& scorer, std::span<const Slot> colum
     dot_squares_.push_back(norm * norm);
     dot_factors_.push_back(1 / (norm * std::sqrt(norm)));
   }
-  if (!scorer.uses_floats() && !scorer.uses_low_bit_codes() &&
-      (metric == Metric::kL2 || metric == Metric::kCosine) &&
-      RoundUp(columns.size(), kPanelColumns) * length_ * sizeof(int16_t) <= copy_bytes_max) {
+  if (scorer.uses_low_bit_codes()) {
+    const RabitqQuantizer& quantizer = *scorer.codes()->rabitq;
+    if (RoundUp(columns.size(), kPanelColumns) * quantizer.panel_bytes() <= copy_bytes_max)
+      quantizer.MakePanels(column_rows_, &low_bit_panels_);
+  } else if (!scorer.uses_floats() && (metric == Metric::kL2 || metric == Metric::kCosine) &&
+             RoundUp(columns.size(), kPanelColumns) * length_ * sizeof(int16_t) <= copy_bytes_max) {
     CopyColumns();
   }
 }
@@ -121,7 +124,12 @@ void DistanceMatrix::Score(std::span<const Slot> rows, Block* block) const {
   constexpr size_t kBlockBytes = 16 << 10;
   const size_t block_columns = std::max<size_t>(kBlockBytes / scorer_.row_bytes() / 4, 1) * 4;
   for (size_t r = 0; r < rows.size(); ++r) scorer_.PrepareNode(rows[r], &block->queries_[r]);
-  for (size_t first = 0; first < block->count_; first += block_columns) {
+  const bool has_panels = !low_bit_panels_.norms.empty();
+  if (has_panels) {
+    scorer_.codes()->rabitq->PanelDistances({block->queries_.data(), rows.size()}, low_bit_panels_,
+                                            block->stride_, block->distances_.data());
+  }
+  for (size_t first = 0; !has_panels && first < block->count_; first += block_columns) {
     const size_t count = std::min(block_columns, block->count_ - first);
     for (size_t c = first; c < first + count; ++c) scorer_.Prefetch(column_rows_[c]);
     for (size_t r = 0; r < rows.size(); ++r) {

@@ -12,15 +12,15 @@ namespace vectron::index {
 
 // Computes the distances from many nodes (the rows) to a fixed list of nodes (the columns).
 //
-// For 8-bit codes with the l2 or cosine metric, it copies the columns into the layout of
-// Kernels::dot_panels and computes a matrix product. Otherwise it calls the scorer on blocks of
-// columns that fit in the CPU cache. The distances are never negative and rank pairs of nodes as
-// Scorer::PrepareNode does, but their unit may differ.
+// For low-bit codes, and for 8-bit codes with the l2 or cosine metric, it copies the columns into
+// panels (see Kernels::dot_panels) and computes a matrix product. Otherwise it calls the scorer on
+// blocks of columns that fit in the CPU cache. The distances are never negative and rank pairs of
+// nodes as Scorer::PrepareNode does, but their unit may differ.
 //
 // Immutable, and therefore thread-safe. Use it under the epoch guard that protects the scorer.
 class DistanceMatrix {
  public:
-  static constexpr size_t kRowsMax = 16;
+  static constexpr size_t kRowsMax = kPanelRowsMax;
 
   // The distances of up to kRowsMax rows. Each thread needs its own block.
   class Block {
@@ -64,6 +64,7 @@ class DistanceMatrix {
   AlignedBuffer panels_;
   std::vector<uint32_t> squared_norms_;
   std::vector<size_t> zero_columns_;  // See CodeSet::zero_code.
+  RabitqQuantizer::Panels low_bit_panels_;
 };
 
 // FindLaneMinima supports this many columns per lane.

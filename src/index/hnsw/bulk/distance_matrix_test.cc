@@ -40,6 +40,35 @@ TEST(DistanceMatrix, ProductAgreesWithScorer) {
   }
 }
 
+// With 200 dimensions, the planes of a code are padded.
+TEST(DistanceMatrix, ProductOfLowBitCodesAgreesWithScorer) {
+  for (const Metric metric : {Metric::kL2, Metric::kCosine, Metric::kDot}) {
+    for (const uint32_t bits : {1, 2, 4}) {
+      const auto index = testing::MakeIndex(
+          {.dimension = 200, .metric = metric, .quantization = QuantizationOfBits(bits)});
+      testing::PutAll(*index, testing::ClusteredVectors(1100, 200, 1));
+      index->IndexPending(1);
+      const IndexCore& core = index->core();
+      const EpochManager::Guard guard = core.epochs.Enter();
+      const Scorer scorer(core.space, core.codes.current(), /*read_error=*/nullptr);
+      std::vector<Slot> columns(50);
+      std::iota(columns.begin(), columns.end(), 100);
+      const std::vector<Slot> rows = {7, 1000, 120, 3, 500};
+      DistanceMatrix::Block product;
+      DistanceMatrix::Block scored;
+      DistanceMatrix(scorer, columns, 1 << 20).Compute(rows, 41, &product);
+      DistanceMatrix(scorer, columns, 0).Compute(rows, 41, &scored);
+      for (size_t r = 0; r < rows.size(); ++r) {
+        const float largest = *std::max_element(scored.Row(r).begin(), scored.Row(r).end());
+        for (size_t c = 0; c < 41; ++c) {
+          EXPECT_NEAR(product.Row(r)[c], scored.Row(r)[c], 0.02 * largest)
+              << MetricName(metric) << " " << bits << " " << r << " " << c;
+        }
+      }
+    }
+  }
+}
+
 TEST(FindLaneMinima, FindsFirstNearestColumnOfEachLane) {
   Random random(1);
   for (const size_t count : {1, 7, 16, 21, 1000}) {

@@ -90,6 +90,9 @@ class CheckpointReader {
 
   Status CheckOptions(const CheckpointFile& file) const;
   Status ReadQuantizer(const CheckpointFile& file);
+  // Returns the quantizer that replaces `saved`, whose codes are wider than the options allow.
+  StatusOr<std::unique_ptr<const Quantizer>> TrainNarrower(const CheckpointFile& file,
+                                                           const Quantizer& saved) const;
   // Calls `read` for every run (contiguous range of slots) in the file, with one thread per worker.
   Status ForEachRun(const CheckpointFile& file, std::vector<Worker>* workers, RunReader read);
   Status ReadVectors(const CheckpointFile& file, const CheckpointFile::Run& run, Worker* worker);
@@ -106,7 +109,8 @@ class CheckpointReader {
   IndexCore& core_;
   std::function<Status(uint64_t)> reserve_;
   uint64_t slot_count_ = 0;
-  bool has_codes_ = false;
+  size_t code_bytes_ = 0;   // Of each code in the file, or 0.
+  bool has_codes_ = false;  // Whether those codes are loaded.
   bool has_lossy_codes_ = false;
   // For each slot, its SlotFlags from the file, plus a bit (kSlotLostLinks) that is set if the
   // node has too few valid links and must be inserted into the graph again.

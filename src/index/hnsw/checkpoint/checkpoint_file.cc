@@ -21,14 +21,18 @@ Status CheckpointFile::CorruptionErrorAt(uint64_t offset, std::string_view what)
   return Corruption(fmt::format("checkpoint {}, block at byte {}: {}", path_, offset, what));
 }
 
-Status CheckpointFile::Open() {
+Status CheckpointFile::OpenHeader() {
   fd_ = open(path_.c_str(), O_RDONLY | O_CLOEXEC);
   struct stat stat {};
   if (fd_ < 0 || fstat(fd_, &stat) != 0) {
     return Internal(fmt::format("cannot open checkpoint {}: {}", path_, std::strerror(errno)));
   }
   size_bytes_ = static_cast<uint64_t>(stat.st_size);
-  VECTRON_RETURN_IF_ERROR(ReadHeader());
+  return ReadHeader();
+}
+
+Status CheckpointFile::Open() {
+  VECTRON_RETURN_IF_ERROR(OpenHeader());
   // The block headers are small and far apart, so disable readahead.
   posix_fadvise(fd_, 0, 0, POSIX_FADV_RANDOM);
   VECTRON_RETURN_IF_ERROR(ReadLayout());

@@ -37,6 +37,8 @@ class CheckpointFile {
 
   // Returns CORRUPTION, INCOMPATIBLE_FORMAT or INTERNAL on failure.
   Status Open();
+  // Like Open, but reads only the header.
+  Status OpenHeader();
 
   const std::string& path() const { return path_; }
   uint64_t size_bytes() const { return size_bytes_; }

@@ -26,13 +26,17 @@ struct CheckpointHeader {
   uint32_t m;
   uint8_t metric;
   uint8_t quantization;
-  uint16_t unused;
+  // These two are 0 unless the quantization is kAuto. See WidthChoice.
+  uint8_t code_bits;  // 0 if there is no kQuantizer block.
+  uint8_t suitable_bits;
   uint64_t seed;
   uint64_t slot_count;
   uint64_t live_count;
   uint64_t hash;  // XXH3 of the preceding fields.
 };
 static_assert(sizeof(CheckpointHeader) == 56);
+
+constexpr bool IsCodeWidth(uint32_t bits) { return std::has_single_bit(bits) && bits <= 8; }
 
 enum class BlockType : uint32_t {
   // A QuantizerHeader, followed by floats:
@@ -67,7 +71,8 @@ struct QuantizerHeader {
   uint32_t integral;  // 1 if the codes are the components themselves (integers in 0..255), else 0.
   // 1 if a vector in a kCodes block may not have fit the quantizer: a component was outside the
   // trained range, or was not an integer although `integral` is 1.
-  uint32_t has_lossy_codes;
+  uint16_t has_lossy_codes;
+  uint16_t changed_share;  // See WidthChoice::ChangedShare. 0 unless the quantization is kAuto.
 };
 
 struct CheckpointFooter {

@@ -27,11 +27,11 @@ constexpr uint8_t kSlotLostLinks = 16;
 // Returns the quantizer that the floats of a kQuantizer block describe, or null if they are invalid
 // or do not match the index options. `integral` means that each component is an integer from 0 to
 // 255 and is used as its own code.
-std::unique_ptr<const Quantizer> ParseQuantizer(const IndexCore& core, std::vector<float> values,
-                                                bool integral) {
+std::unique_ptr<const Quantizer> ParseQuantizer(const IndexCore& core, Quantization requested,
+                                                std::vector<float> values, bool integral) {
   const Metric metric = core.options.metric;
   const uint32_t dimension = core.options.dimension;
-  const Quantization kind = EffectiveQuantization(core.options.quantization, metric, dimension);
+  const Quantization kind = EffectiveQuantization(requested, metric, dimension);
   if (!std::all_of(values.begin(), values.end(), [](float x) { return std::isfinite(x); }))
     return nullptr;
   if (IsLowBit(kind)) {
@@ -51,6 +51,12 @@ std::unique_ptr<const Quantizer> ParseQuantizer(const IndexCore& core, std::vect
   }
   return std::make_unique<Sq8Quantizer>(metric, std::move(values), std::move(range), integral,
                                         core.space.kernels());
+}
+
+bool AllowsWidth(const HnswOptions& options, uint32_t bits) {
+  const Quantization quantization = QuantizationOfBits(bits);
+  return IsCodeWidth(bits) &&
+         EffectiveQuantization(quantization, options.metric, options.dimension) == quantization;
 }
 
 }  // namespace
@@ -73,7 +79,6 @@ Status CheckpointReader::Read(const std::string& path) {
   flags_ = std::make_unique<std::atomic<uint8_t>[]>(slot_count_);
   if (file.quantizer_block().has_value()) {
     VECTRON_RETURN_IF_ERROR(ReadQuantizer(file));
-    has_codes_ = file.runs().empty() || file.runs()[0].vectors.header.type == BlockType::kCodes;
   }
 
   const auto worker_count = static_cast<int>(
@@ -142,15 +147,65 @@ Status CheckpointReader::ReadQuantizer(const CheckpointFile& file) {
   has_lossy_codes_ = prefix.has_lossy_codes != 0;
   std::vector<float> values((payload.size() - sizeof(prefix)) / sizeof(float));
   std::memcpy(values.data(), payload.data() + sizeof(prefix), values.size() * sizeof(float));
-  auto quantizer = ParseQuantizer(core_, std::move(values), prefix.integral != 0);
-  if (quantizer == nullptr || prefix.sample_count == 0) {
+  const CheckpointHeader& header = file.header();
+  const bool is_automatic = core_.options.quantization == Quantization::kAuto;
+  const Quantization requested =
+      is_automatic ? QuantizationOfBits(header.code_bits) : core_.options.quantization;
+  auto quantizer = ParseQuantizer(core_, requested, std::move(values), prefix.integral != 0);
+  if (quantizer == nullptr || prefix.sample_count == 0 ||
+      (is_automatic &&
+       !(AllowsWidth(core_.options, header.code_bits) &&
+         (header.suitable_bits == 0 || AllowsWidth(core_.options, header.suitable_bits))))) {
     return file.CorruptionError(block, "invalid quantizer parameters");
+  }
+  has_codes_ = file.runs().empty() || file.runs()[0].vectors.header.type == BlockType::kCodes;
+  const bool is_low_bit = dynamic_cast<const RabitqQuantizer*>(quantizer.get()) != nullptr;
+  if (has_codes_) code_bytes_ = is_low_bit ? quantizer->padded_bytes() : quantizer->dimension();
+  if (is_automatic) {
+    core_.codes.choice().Restore(header.code_bits, header.suitable_bits, prefix.changed_share,
+                                 header.live_count);
+    if (has_codes_ && header.code_bits > core_.options.bits_max) {
+      VECTRON_ASSIGN_OR_RETURN(quantizer, TrainNarrower(file, *quantizer));
+      has_codes_ = has_lossy_codes_ = false;
+    }
   }
   if (!core_.codes.Restore(std::move(quantizer), prefix.sample_count, slot_count_)) {
     return MakeError(Reason::kOverloaded,
                      "out of memory for the quantized vectors of a checkpoint");
   }
   return OkStatus();
+}
+
+// Trains on vectors that are decoded from the file, because the labels may no longer lead to them.
+StatusOr<std::unique_ptr<const Quantizer>> CheckpointReader::TrainNarrower(
+    const CheckpointFile& file, const Quantizer& saved) const {
+  constexpr size_t kSampledRunsMax = 64;
+  constexpr size_t kSampledPerRunMax = 64;
+  const auto* const rabitq = dynamic_cast<const RabitqQuantizer*>(&saved);
+  const uint32_t bits = core_.codes.choice().bits();
+  const Kernels& kernels = core_.space.kernels();
+  if (rabitq != nullptr) {
+    return std::make_unique<RabitqQuantizer>(saved.metric(), bits, rabitq->centroid(),
+                                             rabitq->radius(), kernels);
+  }
+  std::vector<std::vector<uint8_t>> sample;
+  std::vector<std::byte> payload;
+  const size_t row_bytes = sizeof(uint64_t) + code_bytes_;
+  for (size_t i = 0; i < file.runs().size(); i += file.runs().size() / kSampledRunsMax + 1) {
+    const CheckpointFile::Block& block = file.runs()[i].vectors;
+    VECTRON_RETURN_IF_ERROR(file.ReadPayload(block, &payload));
+    // The rows end the block, and each ends with its code.
+    const size_t count =
+        (payload.size() - block.header.slot_count) / (sizeof(uint64_t) + row_bytes);
+    for (size_t row = 0; row < count; row += count / kSampledPerRunMax + 1) {
+      std::memcpy(sample.emplace_back(saved.padded_bytes()).data(),
+                  &payload[payload.size() - row * row_bytes - code_bytes_], code_bytes_);
+    }
+  }
+  if (sample.empty()) sample.emplace_back(saved.padded_bytes());
+  const auto read = [&](size_t i, float* row) { saved.Decode(sample[i].data(), row); };
+  return std::make_unique<RabitqQuantizer>(RabitqQuantizer::Train(
+      saved.metric(), saved.dimension(), bits, sample.size(), read, kernels));
 }
 
 // A run is a contiguous range of slots, stored as one vector block and one link block. Threads take
@@ -171,7 +226,8 @@ Status CheckpointReader::ForEachRun(const CheckpointFile& file, std::vector<Work
         for (size_t i = next++; i < runs.size() && results[w].ok(); i = next++) {
           read_ahead(i + kReadAhead);
           results[w] = (this->*read)(file, runs[i], &(*workers)[w]);
-          if (MemoryReservation* const reservation = core_.options.load_reservation)
+          MemoryReservation* const reservation = core_.options.load_reservation;
+          if (reservation != nullptr && (has_codes_ || !reads_vectors))
             reservation->MarkAllocated((*workers)[w].payload.size());
           if (!results[w].ok()) next = runs.size();  // Stop the other threads.
         }
@@ -199,8 +255,7 @@ Status CheckpointReader::ReadVectors(const CheckpointFile& file, const Checkpoin
     if (!valid) return file.CorruptionError(block, "invalid slot flags");
     occupied += flags[i] != 0;
   }
-  const CodeSet* const codes = has_codes_ ? core_.codes.current() : nullptr;
-  const uint64_t row_bytes = sizeof(uint64_t) + (codes != nullptr ? codes->serialized_bytes() : 0);
+  const uint64_t row_bytes = sizeof(uint64_t) + code_bytes_;
   if (payload.size() - count != occupied * (sizeof(uint64_t) + row_bytes)) {
     return file.CorruptionError(block, "block size does not match the number of used slots");
   }

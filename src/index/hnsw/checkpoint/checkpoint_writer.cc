@@ -66,6 +66,11 @@ Status CheckpointWriter::Write(const std::string& path, uint64_t bytes_per_secon
   header.m = options.m;
   header.metric = static_cast<uint8_t>(options.metric);
   header.quantization = static_cast<uint8_t>(options.quantization);
+  codes_ = core_.codes.Pin();
+  if (options.quantization == Quantization::kAuto) {
+    header.code_bits = static_cast<uint8_t>(codes_ != nullptr ? codes_->bits() : 0);
+    header.suitable_bits = static_cast<uint8_t>(core_.codes.choice().suitable_bits());
+  }
   header.seed = options.seed;
   header.slot_count = live_slots_.slot_count;
   header.live_count = live_slots_.live_count;
@@ -96,13 +101,12 @@ void CheckpointWriter::RecordIndexedNodes() {
 }
 
 Status CheckpointWriter::WriteQuantizer(File* file) {
-  if (core_.options.quantization == Quantization::kNone) return OkStatus();
-  payload_.clear();
-  codes_ = core_.codes.Pin();
   if (codes_ == nullptr) return OkStatus();
+  payload_.clear();
   const bool integral = codes_->sq8 != nullptr && codes_->sq8->integral();
   const bool is_lossy = codes_->has_clipped_codes || (integral && !codes_->lossless);
-  const QuantizerHeader prefix{codes_->sample_count, integral ? 1u : 0u, is_lossy ? 1u : 0u};
+  const QuantizerHeader prefix{codes_->sample_count, integral ? 1u : 0u, is_lossy,
+                               core_.codes.choice().ChangedShare(core_.live_count)};
   const size_t bytes = core_.options.dimension * sizeof(float);
   Append(&payload_, &prefix, sizeof(prefix));
   if (codes_->sq8 != nullptr) {

@@ -22,6 +22,24 @@ void EntryPointSet::Offer(Candidate node) {
   size_.store(new_count, std::memory_order_release);
 }
 
+void EntryPointSet::OfferAll(std::vector<Candidate> nodes) {
+  MutexLock lock(mutex_);
+  std::erase_if(nodes, [this](const Candidate& node) { return !WouldAccept(node.distance); });
+  if (nodes.empty()) return;
+  for (size_t rank = 0; rank < size(); ++rank) nodes.push_back((*this)[rank]);
+  const size_t count = std::min(nodes.size(), kCountMax);
+  if (!nodes_.Reserve(count)) return;
+  const auto is_higher = [](const Candidate& a, const Candidate& b) {
+    return a.distance != b.distance ? a.distance > b.distance : a.slot < b.slot;
+  };
+  const auto end = nodes.begin() + static_cast<ptrdiff_t>(count);
+  std::nth_element(nodes.begin(), end - 1, nodes.end(), is_higher);
+  std::sort(nodes.begin(), end, is_higher);
+  for (size_t rank = 0; rank < count; ++rank)
+    nodes_[rank].store(nodes[rank], std::memory_order_release);
+  size_.store(count, std::memory_order_release);
+}
+
 void EntryPointSet::Remove(const SlotBitmap& removing) {
   MutexLock lock(mutex_);
   size_t kept_count = 0;

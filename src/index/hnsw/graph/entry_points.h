@@ -3,6 +3,7 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <vector>
 
 #include "base/mutex.h"
 #include "index/hnsw/graph/candidate_pool.h"
@@ -27,6 +28,8 @@ class EntryPointSet {
   // Adds `node` if its score, `node.distance`, is among the highest and memory is available. If
   // the node is already present, keeps the higher score.
   void Offer(Candidate node);
+  // Like Offer for each of `nodes`, none of which may be present, but much faster if they are many.
+  void OfferAll(std::vector<Candidate> nodes);
   void Remove(const SlotBitmap& removing);
 
   size_t size() const { return size_.load(std::memory_order_acquire); }

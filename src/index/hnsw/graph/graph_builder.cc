@@ -43,6 +43,10 @@ constexpr size_t kSelectedMin = 3;
 // InsertNodeNear derives its search effort from ef_construction with these values.
 constexpr uint32_t kUpperLayerEfDivisor = 4;
 constexpr uint32_t kExpandedDivisor = 16;
+// The neighbors of wide embeddings are spread over more cells than a batch probes, so the search
+// has to find more of them.
+constexpr size_t kWideDimensionMin = 512;
+constexpr size_t kWideExpandedFactor = 4;
 constexpr uint32_t kExpandedMin = 4;
 // The few nearest neighbors may be near-duplicates, whose order does not matter.
 constexpr size_t kTypicalNeighborRank = 4;
@@ -52,6 +56,10 @@ void AddMissing(const std::vector<Slot>& additions, std::vector<Slot>* list) {
   for (const Slot slot : additions) {
     if (std::find(list->begin(), list->end(), slot) == list->end()) list->push_back(slot);
   }
+}
+
+Candidate ScoreByNorm(const Scorer& scorer, Slot slot) {
+  return {static_cast<float>(std::min<double>(scorer.Norm(slot), FLT_MAX)), slot};
 }
 
 }  // namespace
@@ -96,8 +104,12 @@ bool GraphBuilder::InsertNodeNear(const Scorer& scorer, Slot slot, std::span<con
   if (level > 0) FindUpperNeighbors(graph_searcher, scorer, slot, level, entry, scratch);
   scratch->graph_search.starts.clear();
   graph_searcher.AddStarts(scratch->node, near, &scratch->graph_search);
-  const Beam beam{.width = NeighborSelector::kSortedFactor * graph_.m(),
-                  .expanded_max = std::max(ef_construction_ / kExpandedDivisor, kExpandedMin)};
+  Beam beam{.width = NeighborSelector::kSortedFactor * graph_.m(),
+            .expanded_max = std::max(ef_construction_ / kExpandedDivisor, kExpandedMin)};
+  if (scorer.space().dimension() >= kWideDimensionMin) {
+    beam.width += beam.width / 2;
+    beam.expanded_max *= kWideExpandedFactor;
+  }
   graph_searcher.SearchLayer(scratch->node, 0, beam, &scratch->graph_search);
   const CandidatePool& pool = scratch->graph_search.pool;
   if (!can_rank(pool[std::min(kTypicalNeighborRank, pool.size() - 1)].slot)) return false;
@@ -133,32 +145,43 @@ void GraphBuilder::FindUpperNeighbors(const GraphSearcher& graph_searcher, const
   }
 }
 
+// The nodes farthest from their parents serve as extra entry points, because they are likely to be
+// outliers or to lead to isolated clusters. The root has no parent and is always included.
+Candidate GraphBuilder::ScoreByParent(const Scorer& scorer, Slot slot, LinkScratch* scratch) const {
+  const Slot parent = graph_.Parent(slot);
+  if (parent == kNoSlot) return {FLT_MAX, slot};
+  scorer.PrepareNode(slot, &scratch->origin);
+  return {
+      scorer.ComparableDistance(scratch->origin, parent, scorer.Distance(scratch->origin, parent)),
+      slot};
+}
+
 void GraphBuilder::OfferAsEntryPoint(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
   if (graph_.IsDuplicate(slot)) return;
-  // The nodes farthest from their parents serve as extra entry points, because they are likely to
-  // be outliers or to lead to isolated clusters. The root has no parent and is always included.
-  float parent_distance = FLT_MAX;
-  if (const Slot parent = graph_.Parent(slot); parent != kNoSlot) {
-    scorer.PrepareNode(slot, &scratch->origin);
-    parent_distance = scorer.ComparableDistance(scratch->origin, parent,
-                                                scorer.Distance(scratch->origin, parent));
-  }
-  graph_.extra_entry_points().Offer({parent_distance, slot});
-  if (scorer.space().metric() != Metric::kDot) return;
-  graph_.max_norm_nodes().Offer(
-      {static_cast<float>(std::min<double>(scorer.Norm(slot), FLT_MAX)), slot});
+  graph_.extra_entry_points().Offer(ScoreByParent(scorer, slot, scratch));
+  if (scorer.space().metric() == Metric::kDot)
+    graph_.max_norm_nodes().Offer(ScoreByNorm(scorer, slot));
 }
 
 void GraphBuilder::RebuildEntryPoints(const Scorer& scorer, uint64_t first, uint64_t end,
                                       LinkScratch* scratch) {
   constexpr uint64_t kPrefetchDistance = 8;
+  constexpr uint64_t kSlotsPerOffer = 16 * EntryPointSet::kCountMax;
   const uint64_t count = slot_count_.load(std::memory_order_acquire);
-  for (uint64_t i = first; i < end; ++i) {
-    const Slot prefetch_slot =
-        graph_.Parent(static_cast<Slot>(std::min(i + kPrefetchDistance, count - 1)));
-    if (prefetch_slot < count) scorer.Prefetch(scorer.Row(prefetch_slot));
-    const auto slot = static_cast<Slot>(i);
-    if (graph_.State(slot) & Graph::kIndexed) OfferAsEntryPoint(scorer, slot, scratch);
+  for (; first < end; first += kSlotsPerOffer) {
+    std::vector<Candidate> by_parent;
+    std::vector<Candidate> by_norm;
+    for (uint64_t i = first; i < std::min(first + kSlotsPerOffer, end); ++i) {
+      const Slot prefetch_slot =
+          graph_.Parent(static_cast<Slot>(std::min(i + kPrefetchDistance, count - 1)));
+      if (prefetch_slot < count) scorer.Prefetch(scorer.Row(prefetch_slot));
+      const auto slot = static_cast<Slot>(i);
+      if (!(graph_.State(slot) & Graph::kIndexed) || graph_.IsDuplicate(slot)) continue;
+      by_parent.push_back(ScoreByParent(scorer, slot, scratch));
+      if (scorer.space().metric() == Metric::kDot) by_norm.push_back(ScoreByNorm(scorer, slot));
+    }
+    graph_.extra_entry_points().OfferAll(std::move(by_parent));
+    graph_.max_norm_nodes().OfferAll(std::move(by_norm));
   }
 }
 

@@ -60,6 +60,7 @@ class GraphBuilder {
   void RebuildEntryPoints(const Scorer& scorer, uint64_t first, uint64_t end, LinkScratch* scratch);
 
  private:
+  Candidate ScoreByParent(const Scorer& scorer, Slot slot, LinkScratch* scratch) const;
   void OfferAsEntryPoint(const Scorer& scorer, Slot slot, LinkScratch* scratch);
   bool TryInsertNode(const Scorer& scorer, Slot slot, int level, Graph::EntryPoint entry, size_t ef,
                      LinkScratch* scratch);

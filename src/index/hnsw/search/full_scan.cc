@@ -23,6 +23,7 @@ constexpr size_t kRescoreBatch = 16;
 // A candidate with a low-bit code is pruned if its estimated distance exceeds the k-th best
 // distance by more than this many standard deviations of the estimation error.
 constexpr double kScanZScoreMax = 3.1;
+constexpr double kExactZScoreMax = 5;  // See SearchOptions::trusts_error_bounds.
 
 }  // namespace
 
@@ -41,14 +42,16 @@ void ComputeExactDistances(const Scorer& scorer, std::span<Hit> hits, SearchScra
 
 bool FullScan::Run(std::span<const float> query, std::vector<Hit>* hits) {
   k_ = options_.k;
-  Scorer scorer = core_.MakeScorerIf(read_error_, [this](const CodeSet& set) {
-    return !options_.ignore_codes && !(options_.exact && set.rabitq != nullptr);
-  });
+  Scorer scorer =
+      core_.MakeScorerIf(read_error_, [this](const CodeSet&) { return !options_.ignore_codes; });
   const bool lossless =
       scorer.HasExactCodeDistances(true) && FitsInBytes(query.data(), query.size());
   accuracy_ = lossless ? CodeAccuracy::kLossless : CodeAccuracy::kBounded;
-  if (scorer.uses_low_bit_codes())
-    accuracy_ = options_.rescore ? CodeAccuracy::kProbabilistic : CodeAccuracy::kEstimated;
+  if (scorer.uses_low_bit_codes()) {
+    accuracy_ = options_.rescore || options_.exact ? CodeAccuracy::kProbabilistic
+                                                   : CodeAccuracy::kEstimated;
+    if (options_.exact && !options_.trusts_error_bounds) accuracy_ = CodeAccuracy::kAngular;
+  }
   for (;;) {
     if (scorer.uses_floats()) accuracy_ = CodeAccuracy::kUnused;
     if (!Scan(query, scorer)) return false;
@@ -78,13 +81,14 @@ bool FullScan::Scan(std::span<const float> query, const Scorer& scorer) {
   best_.clear();
   std::vector<Candidate>& candidates = scratch_.candidates;
   candidates.clear();
-  const bool is_probabilistic = accuracy_ == CodeAccuracy::kProbabilistic;
+  const bool has_loose_bounds =
+      accuracy_ == CodeAccuracy::kProbabilistic || accuracy_ == CodeAccuracy::kAngular;
   const size_t buffer_capacity = std::clamp(
-      k_, is_probabilistic ? kLowBitCandidateBufferMin : kCandidateBufferMin, kCandidateBufferMax);
+      k_, has_loose_bounds ? kLowBitCandidateBufferMin : kCandidateBufferMin, kCandidateBufferMax);
   bool within_budget = true;
   const auto add_candidate = [&](float distance, Slot slot) {
     if (distance > code_distance_max_) return;
-    if (is_probabilistic && !MayBeInTopK(scorer, {distance, slot})) return;
+    if (has_loose_bounds && !MayBeInTopK(scorer, {distance, slot})) return;
     candidates.push_back({distance, slot});
     if (candidates.size() == buffer_capacity)
       within_budget = within_budget && RescoreCandidates(scorer);
@@ -120,7 +124,9 @@ bool FullScan::MayBeInTopK(const Scorer& scorer, Candidate candidate) const {
   switch (accuracy_) {
     case CodeAccuracy::kProbabilistic:
       return scorer.ZScore(scratch_.query, candidate.slot, worst, candidate.distance) <=
-             kScanZScoreMax;
+             (options_.exact ? kExactZScoreMax : kScanZScoreMax);
+    case CodeAccuracy::kAngular:
+      return scorer.MayBeWithin(scratch_.query, candidate.slot, worst, candidate.distance);
     case CodeAccuracy::kEstimated:
       return static_cast<float>(scorer.ToHitDistance(candidate.distance)) <= worst;
     default:

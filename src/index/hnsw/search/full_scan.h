@@ -61,6 +61,7 @@ class FullScan {
   enum class CodeAccuracy {
     kLossless,       // They equal the exact distances.
     kBounded,        // They give guaranteed lower bounds on the exact distances.
+    kAngular,        // Low-bit codes give guaranteed, but loose lower bounds.
     kProbabilistic,  // They give lower bounds that hold with high probability.
     kEstimated,      // They are approximate, and are returned without rescoring.
     kUnused,         // The scan reads the full vectors instead of the codes.

@@ -103,7 +103,7 @@ StatusOr<std::vector<ScoredHit>> Hnsw::SearchByExamples(const ExampleQuery& quer
   const GraphExampleIndex exact(*this, options, nullptr);
   // If exact scores take disk reads, candidates are found and ranked with low-bit codes first. A
   // cursor needs exact scores.
-  if (HasVectorsInMemory() || !IsLowBit(core_.options.quantization) || options.exact ||
+  if (HasVectorsInMemory() || core_.codes.width().bits == 8 || options.exact ||
       options.ignore_codes || options.after.has_value()) {
     return index::SearchByExamples(exact, query, options);
   }

@@ -10,9 +10,6 @@ namespace vectron::index {
 LowBitRescorer::Verdict LowBitRescorer::Rescore(const Scorer& scorer, const SearchPlan& plan,
                                                 float prune_bound, std::vector<Hit>* hits) {
   constexpr double kRecallLossMax = 0.02;
-  // The RaBitQ paper's epsilon. With this value, a vector that is exactly as near as the k-th hit
-  // has a 3% chance of not being rescored. For nearer vectors the chance is lower.
-  constexpr double kZScoreMax = 1.9;
   // Larger batches prefetch more vectors at once but prune less, because the k-th distance is only
   // updated between batches.
   const size_t batch_size = std::max<size_t>(16, k_ / 4);
@@ -25,7 +22,8 @@ LowBitRescorer::Verdict LowBitRescorer::Rescore(const Scorer& scorer, const Sear
     for (; next < found.size() && rescored_.size() < end; ++next) {
       const auto [estimate, slot] = found[next];
       const bool may_be_near =
-          is_required || scorer.ZScore(scratch_.query, slot, KthDistance(), estimate) <= kZScoreMax;
+          is_required || scorer.ZScore(scratch_.query, slot, KthDistance(), estimate) <=
+                             RabitqQuantizer::kRescoredZScoreMax;
       if (may_be_near && rescored_slots_.insert(slot).second) {
         rescored_.push_back({slot, estimate, core_.labels[slot]});
       }

@@ -28,8 +28,8 @@ bool IsScanCheaper(const HnswOptions& index, const SearchOptions& search, uint64
 }
 
 // Sets the fields that depend on how inaccurate the distances are.
-void PlanRescoring(const HnswOptions& index, const SearchOptions& search, const SearchFacts& facts,
-                   size_t oversampled, SearchPlan* plan) {
+void PlanRescoring(const SearchOptions& search, const SearchFacts& facts, size_t oversampled,
+                   SearchPlan* plan) {
   constexpr size_t kAdaptiveEfFactorMax = 4;
   // A filter makes each expansion more expensive.
   plan->ef_factor_max = facts.matches.has_value() ? kAdaptiveEfFactorMax / 2 : kAdaptiveEfFactorMax;
@@ -37,14 +37,20 @@ void PlanRescoring(const HnswOptions& index, const SearchOptions& search, const 
   if (facts.precision == Precision::kLowBit) {
     constexpr size_t kEfGrowth = 3;
     constexpr int kWideningsMax = 2;
+    // A graph that was built on such codes is rougher, which only the hardest queries notice.
+    plan->ef_factor_max += plan->ef_factor_max / 2;
     // With fewer bits, the codes rank the true neighbors farther down among the candidates.
-    plan->ef_min = std::max(k + 1 + 2 * k / BitsPerDimension(index.quantization), oversampled);
+    plan->ef_min = std::max(k + 1 + 2 * k / facts.bits, oversampled);
     plan->ef = std::max<size_t>(search.Width(), plan->ef_min);
     plan->rescore_count = oversampled + 1;
-    plan->rescore_limit = plan->ef * 3 / 2 + 3 * k;
+    // A beam width bounds the work, but a recall target must also be met for queries that are far
+    // from all vectors, where many are within the codes' error.
+    constexpr size_t kTargetLimitFactor = 8;
+    plan->rescore_limit =
+        (plan->ef * 3 / 2 + 3 * k) * (search.effort.ef == 0 ? kTargetLimitFactor : 1);
     for (int i = 0; i < facts.widenings; ++i) plan->ef_min = plan->ef *= kEfGrowth;
     plan->can_widen = facts.widenings < kWideningsMax && plan->ef * kEfGrowth <= kEfficientEfMax;
-    plan->found_capacity = plan->ef * kAdaptiveEfFactorMax;
+    plan->found_capacity = plan->ef * std::max(plan->ef_factor_max, kAdaptiveEfFactorMax);
   } else {
     constexpr size_t kRescoreEfExtraMax = 16;
     // With a filter, all matches may be far from the query, and the error grows with distance.
@@ -186,7 +192,7 @@ SearchPlan PlanSearch(const HnswOptions& index, const SearchOptions& search,
   }
   const uint64_t width = std::max<size_t>(oversampled, search.Width());
   SearchPlan plan;
-  PlanRescoring(index, search, facts, oversampled, &plan);
+  PlanRescoring(search, facts, oversampled, &plan);
   const bool is_auto = search.filter_plan == FilterPlan::kAuto;
   plan.is_scan = search.exact || search.filter_plan == FilterPlan::kScan ||
                  (is_auto && IsScanCheaper(index, search, facts.live_count, width));

@@ -12,7 +12,7 @@ namespace vectron::index {
 enum class Precision {
   kExact,     // Floats, or codes that represent the vectors and the query without loss.
   kEightBit,  // 8-bit codes.
-  kLowBit,    // Codes of HnswOptions::quantization's 1, 2 or 4 bits.
+  kLowBit,    // Codes of 1, 2 or 4 bits.
 };
 
 // What the planner knows about a search, besides the options of the index and of the search.
@@ -22,6 +22,7 @@ struct SearchFacts {
   uint64_t slot_count = 0;
   uint64_t node_count = 0;  // Nodes in the graph.
   Precision precision = Precision::kExact;
+  uint32_t bits = 1;                // Per dimension, for Precision::kLowBit.
   size_t row_bytes = 0;             // Size of the code or vector that distances are computed from.
   std::optional<uint64_t> matches;  // Estimated matches of the filter, if there is one.
   bool has_bitmap_filter = false;   // Whether matches can be listed without testing every vector.

@@ -177,6 +177,7 @@ SearchFacts Searcher::DescribeSearch(const Scorer& scorer, int widenings) {
                     .reads_source = !core_.vectors.is_in_memory()};
   if (scorer.uses_low_bit_codes()) {
     facts.precision = Precision::kLowBit;
+    facts.bits = scorer.codes()->bits();
   } else if (!scorer.uses_floats() && !query_fits_in_bytes_) {
     facts.precision = Precision::kEightBit;
   }
@@ -429,9 +430,7 @@ bool Searcher::Rescore(const Scorer& scorer, std::vector<Hit>* hits) {
   // Candidates this many standard deviations beyond the k-th are very unlikely to be misranked.
   constexpr double kZScoreMax = 3;
   const CandidatePool& found = scratch_.found;
-  // The quantizer may have been retrained since `scorer` was created. The current quantizer is
-  // still good enough for estimating the error, because its step sizes are about the same.
-  QuantizationErrorModel error_model(core_.options.metric, *core_.codes.current()->sq8,
+  QuantizationErrorModel error_model(core_.options.metric, *scorer.codes()->sq8,
                                      scratch_.exact_query.values.As<float>());
   std::vector<float>& nearest = scratch_.distances;
   for (size_t rescored_count = 0;;) {
