@@ -56,6 +56,7 @@ vectron_library(vectron_index
     hnsw/width_choice.cc
     index.cc
     ivf/ivf_codes.cc
+    ivf/ivf_directory.cc
     ivf/ivf_files.cc
     ivf/ivf_index.cc
     ivf/ivf_search.cc

@@ -168,6 +168,22 @@ float ResidualNormOf(const IvfSpace& space, const PagePtr& codes, size_t positio
       codes->data() + FactorOffset(space, CodeCountOf(space, codes), kNormFactor, position));
 }
 
+void PrefetchCodes(const IvfSpace& space, const PagePtr& codes,
+                   std::span<const uint32_t> positions) {
+  const size_t count = CodeCountOf(space, codes);
+  const auto fetch = [&codes](size_t at) { __builtin_prefetch(codes->data() + at, 0, 2); };
+  if (positions.empty() || positions.back() - positions.front() + 64 > count) {
+    for (size_t at = 0; at < codes->size(); at += 64) fetch(at);
+    return;
+  }
+  for (size_t row = 0; row < space.row_size() / 8; ++row) {
+    for (size_t i = positions.front(); i < positions.back() + 64; i += 64)
+      fetch(row * count + std::min<size_t>(i, positions.back()));
+  }
+  for (size_t factor = 0; factor < kCodeFactorCount; ++factor)
+    fetch(FactorOffset(space, count, factor, positions.front()));
+}
+
 PagePtr JoinCodes(const IvfSpace& space, std::span<const CodeRange> ranges) {
   size_t total = 0;
   for (const CodeRange& range : ranges) total += range.end - range.begin;
@@ -270,7 +286,7 @@ double Probe::OrthogonalNorm(const Centroid& centroid, double product) const {
 // The row is `stretch` times the centroid, plus an orthogonal part. The product of the first with a
 // residual is known, so only that of the second is estimated, and adds to the error.
 Probe::Estimates& Probe::Estimate(Measure measure, const Centroid& centroid, double product,
-                                  const PagePtr& codes) {
+                                  const PagePtr& codes, std::span<const uint32_t> positions) {
   const double along = centroid.norm() > 0 ? product / centroid.norm() : 0;
   const double stretch = centroid.norm() > 0 ? along / centroid.norm() : 0;
   const double orthogonal_norm = OrthogonalNorm(centroid, product);
@@ -287,16 +303,32 @@ Probe::Estimates& Probe::Estimate(Measure measure, const Centroid& centroid, dou
   const Tables& tables = is_near ? near_tables_ : tables_;
 
   const size_t count = CodeCountOf(space_, codes);
-  estimates_.values.assign(count, 0);
-  estimates_.errors.resize(count);
+  const size_t estimated_count = positions.empty() ? count : positions.size();
+  estimates_.values.assign(estimated_count, 0);
+  estimates_.errors.resize(estimated_count);
   sums_.resize(count + kNibbleLanesMax);
   double* __restrict const values = estimates_.values.data();
   double* __restrict const errors = estimates_.errors.data();
   for (size_t first = 0, end = row_.size() / 8; first < end; first += kNibbleRowsMax) {
-    space_.kernels().sum_nibbles(&tables.entries[32 * first],
-                                 reinterpret_cast<const uint8_t*>(codes->data()) + first * count,
-                                 std::min(kNibbleRowsMax, end - first), count, sums_.data());
-    for (size_t i = 0; i < count; ++i) values[i] += sums_[i];
+    const auto sum = [&](size_t column, size_t column_count) {
+      space_.kernels().sum_nibbles(
+          &tables.entries[32 * first],
+          reinterpret_cast<const uint8_t*>(codes->data()) + first * count + column,
+          std::min(kNibbleRowsMax, end - first), count, column_count, &sums_[column]);
+    };
+    if (positions.empty()) {
+      sum(0, count);
+      for (size_t i = 0; i < count; ++i) values[i] += sums_[i];
+    }
+    // The kernel takes as long for one code as for this many adjacent ones.
+    constexpr size_t kAdjacentCount = 32;
+    for (size_t i = 0, summed_end = 0; i < positions.size(); ++i) {
+      if (positions[i] >= summed_end) {
+        summed_end = std::min(positions[i] + kAdjacentCount, count);
+        sum(positions[i], summed_end - positions[i]);
+      }
+      values[i] += sums_[positions[i]];
+    }
   }
 
   // A rotated residual has an angle to its signs whose sine is sqrt(1 - 2 / pi).
@@ -311,15 +343,19 @@ Probe::Estimates& Probe::Estimate(Measure measure, const Centroid& centroid, dou
   const double low = tables.low;
   const double step = tables.step;
   const char* const factors = codes->data() + FactorOffset(space_, count, 0, 0);
-  for (size_t i = 0; i < count; ++i) {
+  const auto finish = [&](size_t i, size_t position) {
     const auto factor = [&](size_t which) -> double {
-      return LoadUnaligned<float>(factors + (which * count + i) * sizeof(float));
+      return LoadUnaligned<float>(factors + (which * count + position) * sizeof(float));
     };
     const double with_signs = low + step * values[i] - signs_weight * factor(kSignsFactor);
     values[i] = base + square_weight * factor(kNormFactor) * factor(kNormFactor) +
                 along_weight * factor(kAlongFactor) - weight * factor(kScaleFactor) * with_signs;
     errors[i] = error_weight * factor(kScaleFactor);
+  };
+  if (positions.empty()) {
+    for (size_t i = 0; i < count; ++i) finish(i, i);
   }
+  for (size_t i = 0; i < positions.size(); ++i) finish(i, positions[i]);
   return estimates_;
 }
 

@@ -66,6 +66,10 @@ PagePtr EncodeRows(const IvfSpace& space, const Centroid& centroid,
 // Returns the distance of the code's row from the centroid.
 float ResidualNormOf(const IvfSpace& space, const PagePtr& codes, size_t position);
 
+// Fetches what Probe::Estimate will read into the CPU's cache.
+void PrefetchCodes(const IvfSpace& space, const PagePtr& codes,
+                   std::span<const uint32_t> positions);
+
 struct CodeRange {
   PagePtr codes;
   size_t begin = 0;
@@ -77,7 +81,7 @@ PagePtr JoinCodes(const IvfSpace& space, std::span<const CodeRange> ranges);
 class Probe {
  public:
   enum class Measure : uint8_t { kSquaredDistance, kNegatedProduct };
-  // Of each code of a matrix, in the same unit.
+  // Of some codes of a matrix, in the same unit.
   struct Estimates {
     // Lowers each value by `count` times its error, and returns the values.
     std::span<double> Bounds(double count) {
@@ -98,9 +102,10 @@ class Probe {
   double SquaredDistanceTo(const Centroid& centroid, double product) const;
   // Returns the length of the part of the row that is orthogonal to the centroid.
   double OrthogonalNorm(const Centroid& centroid, double product) const;
-  // The result is valid until the next call.
+  // Estimates the codes at `positions`, which ascend, or all if that is empty. The result is valid
+  // until the next call.
   Estimates& Estimate(Measure measure, const Centroid& centroid, double product,
-                      const PagePtr& codes);
+                      const PagePtr& codes, std::span<const uint32_t> positions = {});
 
  private:
   // The product of a row with the signs of a code is `low` + `step` * the sum of its `entries`.

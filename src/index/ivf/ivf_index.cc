@@ -13,8 +13,8 @@
 namespace vectron::index {
 namespace {
 
-// One step inserts about this many vectors, which takes some tens of milliseconds.
-constexpr size_t kStepVectorCount = 256;
+// A batch of the queue has at most this many vectors.
+constexpr size_t kBatchVectorsMax = 256;
 // A search compares this many bytes of queued vectors in about half a millisecond.
 constexpr uint64_t kQueueBytesMax = 4 << 20;
 // A start inserts this many vectors in about the time that a checkpoint takes.
@@ -76,6 +76,7 @@ Status IvfIndex::Load(std::shared_ptr<const FieldVectors> vectors, const LiveNum
   MutexLock lock(mutex_);
   const auto first = std::make_shared<State>();
   first->tree = updater_->Snapshot();
+  first->directory = std::make_shared<IvfDirectory>();
   state_ = first;
   end_ = cursor;
   saved_ = std::move(checkpoint);
@@ -93,7 +94,7 @@ Status IvfIndex::Add(PointReader* point) {
   if (point->ChangeOf(definition().field_number()) == PointReader::VectorChange::kUnchanged)
     batch_.renumbered.emplace_back(point->previous_number(), point->number());
   batch_.values.insert(batch_.values.end(), vector->values.begin(), vector->values.end());
-  const bool is_full = batch_.numbers.size() == kStepVectorCount ||
+  const bool is_full = batch_.numbers.size() == kBatchVectorsMax ||
                        batch_.values.size() * sizeof(float) >= kQueueBytesMax / 4;
   return is_full ? Enqueue(point->number() + 1, LiveNumbers()) : OkStatus();
 }
@@ -117,19 +118,22 @@ Status IvfIndex::Enqueue(Number end, const LiveNumbers& live) {
     next->batches.push_back(std::make_shared<IvfBatch>(std::exchange(batch_, {})));
     state_ = next;
   }
-  // Each batch copies the list of the others, so tiny vectors count as larger ones.
-  const uint64_t vector_bytes = std::max<uint64_t>(settings().dimension * sizeof(float), 1 << 10);
-  const auto is_long = [&] {
-    return queued_count_ * vector_bytes > std::min(kQueueBytesMax, buffer_bytes_);
-  };
-  while (is_long()) {
+  while (IsQueueLong()) {
     MutexLock lock(update_mutex_);
-    if (!is_long()) break;
-    VECTRON_RETURN_IF_ERROR(InsertSome(live));
+    if (!IsQueueLong()) break;
+    VECTRON_RETURN_IF_ERROR(InsertQueued(live));
     // Under constant writes, Maintain would never get to this.
     if (!is_erasing_) CleanSome(live).IgnoreError();
   }
   return OkStatus();
+}
+
+bool IvfIndex::IsQueueLong() const {
+  // Each batch copies the list of the others, so tiny vectors count as larger ones.
+  const uint64_t vector_bytes = std::max<uint64_t>(settings().dimension * sizeof(float), 1 << 10);
+  // Nobody searches an index that is behind, so it can collect more to cluster at once.
+  return queued_count_ * vector_bytes >
+         (is_current ? std::min(kQueueBytesMax, buffer_bytes_) : buffer_bytes_);
 }
 
 void IvfIndex::DropDead(const LiveNumbers& live) {
@@ -147,6 +151,7 @@ void IvfIndex::Publish(size_t batch_count) {
   MutexLock lock(mutex_);
   failure_ = updater_->failure();
   if (!failure_.ok()) return;
+  next->directory = state_->directory;
   for (size_t i = 0; i < state_->batches.size(); ++i) {
     const size_t count = i < batch_count ? state_->batches[i]->numbers.size() : 0;
     if (i >= batch_count) next->batches.push_back(state_->batches[i]);
@@ -164,15 +169,10 @@ void IvfIndex::Publish(size_t batch_count) {
   previous = std::exchange(state_, next);
 }
 
-Status IvfIndex::InsertSome(const LiveNumbers& live) {
+Status IvfIndex::InsertQueued(const LiveNumbers& live) {
   const StatePtr current = state();
-  size_t batch_count = 0;
-  for (size_t count = 0; batch_count < current->batches.size() && count < kStepVectorCount;) {
-    const IvfBatch& batch = *current->batches[batch_count++];
-    count += batch.numbers.size() - batch.renumbered.size();
-  }
-  const StatusOr<size_t> renumbered_count =
-      updater_->Insert(std::span(current->batches).first(batch_count), live);
+  const size_t batch_count = current->batches.size();
+  const StatusOr<size_t> renumbered_count = updater_->Insert(current->batches, live);
   Publish(batch_count);
   VECTRON_RETURN_IF_ERROR(renumbered_count.status());
   if (*renumbered_count > 0) {
@@ -245,14 +245,14 @@ Status IvfIndex::CleanSome(const LiveNumbers& live) {
 
 bool IvfIndex::NeedsMaintenance() const {
   MutexLock lock(mutex_);
-  return queued_count_ > 0 || !failure_.ok() ||
+  return (queued_count_ > 0 && is_current) || !failure_.ok() ||
          (!is_erasing_ && (has_plan_ || DueCleanup().has_value()));
 }
 
 StatusOr<bool> IvfIndex::Maintain(const LiveNumbers& live) {
   if (!NeedsMaintenance()) return false;
   MutexLock lock(update_mutex_);
-  if (queued_count_ > 0) VECTRON_RETURN_IF_ERROR(InsertSome(live));
+  if (queued_count_ > 0 && is_current) VECTRON_RETURN_IF_ERROR(InsertQueued(live));
   if (!is_erasing_) VECTRON_RETURN_IF_ERROR(CleanSome(live));
   return live.end() > 1;
 }
@@ -286,8 +286,7 @@ Status IvfIndex::CleanAll(Cleanup cleanup, const LiveNumbers& live) {
   {
     MutexLock lock(update_mutex_);
     // A later insertion may not know that a queued vector is dead.
-    for (size_t count = state()->batches.size(); count > 0 && queued_count_ > 0; --count)
-      VECTRON_RETURN_IF_ERROR(InsertSome(live));
+    if (queued_count_ > 0) VECTRON_RETURN_IF_ERROR(InsertQueued(live));
     updater_->PlanCleanup(cleanup, live);
   }
   for (;;) {
@@ -324,7 +323,7 @@ IndexStats IvfIndex::Stats() const {
   MutexLock lock(mutex_);
   if (state_ == nullptr) return {};
   IndexStats stats{.unindexed_count = queued_count_};
-  stats.memory_bytes = state_->tree->totals().memory_bytes +
+  stats.memory_bytes = state_->tree->totals().memory_bytes + state_->directory->memory_bytes() +
                        stats.unindexed_count * settings().dimension * sizeof(float);
   for (const IvfFilePtr& file : files_) stats.disk_bytes += file->size_bytes;
   return stats;

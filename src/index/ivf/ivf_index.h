@@ -14,7 +14,7 @@ namespace vectron::index {
 // The index of a dense field that is too large for a graph in memory. ivf_tree.h describes its
 // lists.
 //
-// A write only queues its vectors, and Maintain inserts them into the lists. If the queue grows
+// A write only queues its vectors, and Maintain inserts all of them at once. If the queue grows
 // anyway, the writer inserts them itself, which slows down writes and bounds the memory. A reader
 // has an immutable version of the lists and the queue. Dead points stay in the lists until Maintain
 // cleans those up.
@@ -58,10 +58,12 @@ class IvfIndex final : public Index {
   StatePtr state() const;
   // Queues `batch_`. The index then has all numbers below `end`.
   Status Enqueue(Number end, const LiveNumbers& live);
+  // Returns whether the writer must insert the queued vectors itself.
+  bool IsQueueLong() const;
   // Returns the cleanup that should be planned now.
   std::optional<Cleanup> DueCleanup() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   size_t CountDamagedFiles() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  Status InsertSome(const LiveNumbers& live) ABSL_EXCLUSIVE_LOCKS_REQUIRED(update_mutex_);
+  Status InsertQueued(const LiveNumbers& live) ABSL_EXCLUSIVE_LOCKS_REQUIRED(update_mutex_);
   Status CleanSome(const LiveNumbers& live) ABSL_EXCLUSIVE_LOCKS_REQUIRED(update_mutex_);
   Status CleanAll(Cleanup cleanup, const LiveNumbers& live);
   Status Checkpoint() ABSL_EXCLUSIVE_LOCKS_REQUIRED(update_mutex_);

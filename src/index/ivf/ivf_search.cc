@@ -22,6 +22,10 @@ namespace {
 // A search reads at least this many codes, times the beam width of its effort and the square root
 // of the scope's size. So a width gives a similar recall at all sizes, and about that of the graph.
 constexpr double kCodesPerWidth = 0.6;
+// The more codes a search has not seen, the more neighbors can hide among them. So in place of
+// StoppingRule::kLateFactor, it uses this power of the ratio of all codes to those that it needed
+// for its early candidates. That is about 3 with a selective filter, and 7 among a million.
+constexpr double kLateExponent = 0.36;
 // A client that sets a beam width expects bounded work. It gets at most this many times the
 // minimum.
 constexpr double kWidthGrowthMax = 10;
@@ -30,6 +34,8 @@ constexpr size_t kTiedCountMax = 65'536;
 // These bound the memory of a search. The reads of a batch overlap.
 constexpr size_t kChunksPerBatch = 256;
 constexpr size_t kVectorBatchBytes = 512 << 10;
+// A filter that matches more than this fraction of the vectors has matches in nearly all lists.
+constexpr uint64_t kListedMatchesDivisor = 4;
 // An estimate is almost never off by more than this many times its standard error.
 constexpr double kErrorsMax = 4;
 
@@ -188,6 +194,11 @@ class IvfSearch {
     CoverageMark("ivf_searched");
     SearchTrace::SetPlan("ivf");
     VECTRON_RETURN_IF_ERROR(CompareBatches());
+    if (scope_.selected != nullptr && state_.directory != nullptr &&
+        scope_.selected->size() < scope_.vector_count / kListedMatchesDivisor) {
+      lists_ = state_.directory->Find(tree_, *scope_.selected);
+    }
+    if (lists_.has_value() && lists_->count == 0) return Finish();
     std::vector<float> row(space_.row_size());
     space_.MakeRow(exact_.scale().vector().data(), row.data());
     Probe probe(&space_, row.data());
@@ -230,12 +241,24 @@ class IvfSearch {
     struct List {
       double product;  // See Probe::ProductWith.
       double position;
+      size_t matches_end;  // In `matches`.
     };
+    // Returns the positions of the matches in refs[r]. The result is empty without a filter.
+    std::span<const uint32_t> MatchesOf(size_t r) const {
+      return std::span(matches)
+          .first(lists[r].matches_end)
+          .subspan(r > 0 ? lists[r - 1].matches_end : 0);
+    }
+
     std::vector<IvfChunkRef> refs;
     std::vector<List> lists;  // For each of `refs`.
+    std::vector<uint32_t> matches;
   };
 
-  bool HasReadAllLists() const { return visited_.size() == tree_.totals().list_count; }
+  size_t ListCount() const {
+    return lists_.has_value() ? lists_->count : tree_.totals().list_count;
+  }
+  bool HasReadAllLists() const { return visited_.size() == ListCount(); }
 
   // Reads lists, starting with the nearest, until the StoppingRule is met and there are k hits.
   Status FindHits(Probe& probe) {
@@ -289,7 +312,8 @@ class IvfSearch {
     for (const auto& [number, position] : first_positions) positions.push_back(position);
     const auto last_early = positions.begin() + static_cast<ptrdiff_t>(early_count - 1);
     std::nth_element(positions.begin(), last_early, positions.end());
-    return StoppingRule::kLateFactor * *last_early;
+    const double share = std::max(*last_early, 1.0) / (2 * static_cast<double>(SizeOf(scope_)));
+    return *last_early * std::pow(share, -kLateExponent);
   }
 
   // Returns the number of rescored vectors that have the score of the k-th hit.
@@ -362,18 +386,36 @@ class IvfSearch {
     return OkStatus();
   }
 
-  // Returns how many members of the list are in the scope. Without a filter, that is an estimate.
-  double CountInScope(const IvfNode& list) const {
-    if (scope_.selected == nullptr) return static_cast<double>(list.members.size()) * live_share_;
+  // Adds the chunks of the list that have members in the scope, and returns the number of those.
+  // Without a filter, that is an estimate.
+  double AddChunks(const IvfNode& list, ChunkBatch* batch) const {
+    if (scope_.selected == nullptr) {
+      if (!list.members.empty()) AppendChunkRefs(list, &batch->refs);
+      batch->lists.resize(batch->refs.size());
+      return static_cast<double>(list.members.size()) * live_share_;
+    }
     ChargeWork(2 * list.members.size());
-    size_t count = 0;
-    for (const IvfMember member : list.members) count += is_in_scope_(member.number()) ? 1 : 0;
-    return static_cast<double>(count);
+    std::vector<uint32_t>& matches = batch->matches;
+    const size_t begin = matches.size();
+    size_t end = begin;
+    matches.resize(begin + list.members.size());
+    for (size_t c = 0, first = 0; c < list.chunks.size(); first += list.chunks[c++].count) {
+      const size_t chunk_begin = end;
+      for (uint32_t i = 0; i < list.chunks[c].count; ++i) {
+        matches[end] = i;  // Branch-free, because matches are unpredictable.
+        end += is_in_scope_(list.members[first + i].number()) ? 1 : 0;
+      }
+      if (end == chunk_begin) continue;
+      batch->refs.push_back({&list, c, first});
+      batch->lists.push_back({0, 0, end});
+    }
+    matches.resize(end);
+    return static_cast<double>(end - begin);
   }
 
   // Adds the candidates among `wanted` more codes of the scope, or all that are left.
   Status ScanLists(Probe& probe, double wanted) {
-    const auto list_count = static_cast<double>(tree_.totals().list_count);
+    const auto list_count = static_cast<double>(ListCount());
     const double per_list = 2 * static_cast<double>(SizeOf(scope_)) / list_count;
     double end = code_count_ + std::max(wanted, 1.0);
     ChunkBatch batch;
@@ -383,18 +425,21 @@ class IvfSearch {
         const double count =
             std::max(1.5 * wanted / per_list + 4, 3.0 * static_cast<double>(next_list_));
         nearest_ = tree_.Nearest(probe, IvfTree::Purpose::kSearch, 0,
-                                 static_cast<size_t>(std::min(count, list_count)));
+                                 static_cast<size_t>(std::min(count, list_count)),
+                                 lists_ ? &*lists_ : nullptr);
         next_list_ = 0;
         VECTRON_RETURN_IF_ERROR(CheckBudget());
       }
       const IvfTree::Match& match = nearest_[next_list_++];
       const IvfNode& list = tree_.node(match.id);
-      const double in_scope = visited_.insert(match.id).second ? CountInScope(list) : 0;
+      const double in_scope = visited_.insert(match.id).second ? AddChunks(list, &batch) : 0;
       if (in_scope == 0) continue;
       // Lists of equal vectors have equal keys. However many there are, they must hide no others.
       if (next_list_ == 1 || match.key != nearest_[next_list_ - 2].key) code_count_ += in_scope;
-      AppendChunkRefs(list, &batch.refs);
-      batch.lists.resize(batch.refs.size(), {match.product, code_count_});
+      for (size_t r = batch.refs.size(); r-- > 0 && batch.refs[r].node == &list;) {
+        batch.lists[r].product = match.product;
+        batch.lists[r].position = code_count_;
+      }
       if (batch.refs.size() < kChunksPerBatch && code_count_ < end) continue;
       VECTRON_RETURN_IF_ERROR(Estimate(probe, std::exchange(batch, {})));
       end += static_cast<double>(std::exchange(earlier_count_, 0));
@@ -409,11 +454,11 @@ class IvfSearch {
                              ReadChunks(tree_.context(), *scope_.source, refs, Caching::kFill));
     const double cursor = CursorMeasure();
     for (size_t r = 0; r < refs.size(); ++r) {
-      for (size_t at = 0; r + 1 < refs.size() && at < codes[r + 1]->size(); at += 64)
-        __builtin_prefetch(codes[r + 1]->data() + at, 0, 2);
+      if (r + 1 < refs.size()) PrefetchCodes(space_, codes[r + 1], batch.MatchesOf(r + 1));
+      const std::span<const uint32_t> matches = batch.MatchesOf(r);
       const IvfNode& list = *refs[r].node;
       const auto& [values, errors] =
-          probe.Estimate(measure(), *list.centroid, batch.lists[r].product, codes[r]);
+          probe.Estimate(measure(), *list.centroid, batch.lists[r].product, codes[r], matches);
       SearchTrace::AddCompared(values.size());
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + codes[r]->size() / 8));
       // The errors leave out rounding. That matters in a list of equal vectors, where they are 0.
@@ -422,8 +467,9 @@ class IvfSearch {
       for (size_t i = 0; i < values.size(); ++i) {
         const double bound = values[i] - optimism_ * errors[i] - rounding;
         if (!(bound < dropped_bound_)) continue;
-        const Number number = list.members[refs[r].first_member + i].number();
-        if (!is_in_scope_(number)) continue;
+        const Number number =
+            list.members[refs[r].first_member + (matches.empty() ? i : matches[i])].number();
+        if (matches.empty() && !is_in_scope_(number)) continue;
         if (values[i] + kErrorsMax * errors[i] + rounding < cursor) {
           ++earlier_count_;
         } else {
@@ -498,8 +544,9 @@ class IvfSearch {
   double optimism_ = 0;  // A candidate's bound is this many errors below its estimate.
   size_t candidate_count_max_ = 0;
   std::vector<Candidate> candidates_;
-  double dropped_bound_ = HUGE_VAL;  // The lowest of a candidate for which there was no room.
-  double threshold_ = HUGE_VAL;      // The measure of the k-th hit.
+  double dropped_bound_ = HUGE_VAL;        // The lowest of a candidate for which there was no room.
+  double threshold_ = HUGE_VAL;            // The measure of the k-th hit.
+  std::optional<IvfTree::ListSet> lists_;  // If this is set, no other list needs to be read.
   std::vector<IvfTree::Match> nearest_;
   size_t next_list_ = 0;  // In `nearest_`.
   absl::flat_hash_set<IvfNodeId> visited_;

@@ -9,6 +9,7 @@
 #include "index/common/example_search.h"
 #include "index/common/live_numbers.h"
 #include "index/common/search_options.h"
+#include "index/ivf/ivf_directory.h"
 #include "index/ivf/ivf_tree.h"
 
 namespace vectron::index {
@@ -25,6 +26,7 @@ struct IvfBatch {
 struct IvfState {
   std::shared_ptr<const IvfTree> tree;
   std::vector<std::shared_ptr<const IvfBatch>> batches;  // Oldest first.
+  std::shared_ptr<IvfDirectory> directory = nullptr;     // Shared by all states. May be null.
 };
 
 // The points that a search may return. The index must have those of them that have a vector.

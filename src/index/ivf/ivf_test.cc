@@ -48,18 +48,25 @@ class IvfTest : public ::testing::Test {
         },
         /*buffer_bytes=*/256 << 10};
     updater_ = IvfUpdater::Open(options_, {}).value();
+    directory_ = std::make_shared<IvfDirectory>();
   }
 
   StatusOr<size_t> InsertBatch(IvfBatch batch) {
     return updater_->Insert({{std::make_shared<const IvfBatch>(std::move(batch))}}, live_);
   }
 
+  // Inserts batches that grow from one vector to `batch_size_max_`, and then start over.
   void Insert(const Vectors& vectors) {
-    for (const std::vector<float>& vector : vectors) {
-      const Number number = live_.end();
-      source_->vectors[number] = vector;
-      live_ = live_.After(number + 1, {});
-      ASSERT_EQ(InsertBatch({{number}, vector}).status(), OkStatus());
+    for (size_t next = 0, size = 1; next < vectors.size();
+         size = size < batch_size_max_ ? 2 * size : 1) {
+      IvfBatch batch;
+      for (; next < vectors.size() && batch.numbers.size() < size; ++next) {
+        batch.numbers.push_back(live_.end() + batch.numbers.size());
+        batch.values.insert(batch.values.end(), vectors[next].begin(), vectors[next].end());
+        source_->vectors[batch.numbers.back()] = vectors[next];
+      }
+      live_ = live_.After(batch.numbers.back() + 1, {});
+      ASSERT_EQ(InsertBatch(std::move(batch)).status(), OkStatus());
       if (!updater_->IsBufferFull()) continue;
       Checkpoint();
       Clean(Cleanup::kFiles);
@@ -109,7 +116,8 @@ class IvfTest : public ::testing::Test {
 
   std::vector<Hit> Search(const std::vector<float>& query, const SearchOptions& options,
                           const NumberSet* selected = nullptr) {
-    return SearchIvf({updater_->Snapshot(), {}}, Scope(selected), query, options).value();
+    return SearchIvf({updater_->Snapshot(), {}, directory_}, Scope(selected), query, options)
+        .value();
   }
   IvfScope Scope(const NumberSet* selected) const {
     return {source_.get(), &live_, selected, source_->vectors.size()};
@@ -175,6 +183,8 @@ class IvfTest : public ::testing::Test {
   Metric metric_ = Metric::kL2;
   LiveNumbers live_;
   int file_count_ = 0;
+  size_t batch_size_max_ = 512;
+  std::shared_ptr<IvfDirectory> directory_;
   IvfUpdater::Options options_;
   std::unique_ptr<IvfUpdater> updater_;
   std::vector<IndexFilePtr> saved_;
@@ -274,6 +284,36 @@ TEST_F(IvfTest, FiltersOfAnySelectivityKeepRecall) {
     EXPECT_GE(Recall(queries, 64, &unrelated), 0.95) << divisor;
     EXPECT_GE(Recall(queries, 64, &far), 0.95) << divisor;
   }
+}
+
+TEST_F(IvfTest, FilteredSearchScoresOnlyMatchesAndSeesLaterChanges) {
+  Create(Metric::kL2, 32);
+  const Vectors vectors = testing::ClusteredVectors(12'000, 32, 1);
+  NumberSet selected;
+  for (size_t end = 8'000; end <= vectors.size(); end += 100) {
+    const auto first = vectors.begin() + static_cast<ptrdiff_t>(source_->vectors.size());
+    Insert({first, vectors.begin() + static_cast<ptrdiff_t>(end)});
+    for (Number number = 50; number <= end; number += 50) selected.Add(number);
+    // Asking for all matches shows any that the directory has lost.
+    const SearchTrace trace;
+    const auto count = static_cast<uint32_t>(selected.size());
+    ASSERT_EQ(Search(vectors[end - 1], {.k = count}, &selected).size(), count);
+    EXPECT_STREQ(trace.plan(), "ivf");
+    EXPECT_LE(trace.compared_count(), 2 * count);
+  }
+  const auto tree = updater_->Snapshot();
+  const std::optional<IvfTree::ListSet> lists = IvfDirectory().Find(*tree, selected);
+  ASSERT_TRUE(lists.has_value());
+  EXPECT_LE(lists->count, selected.size());
+}
+
+TEST_F(IvfTest, SingleEditInALargeTreeKeepsItsPlace) {
+  Create(Metric::kCosine, 16);
+  Insert(testing::ClusteredVectors(12'000, 16, 1));
+  size_t kept_count = 0;
+  for (Number edited = 1'000; edited < 11'000; edited += 200)
+    kept_count += Edit([edited](Number number) { return number == edited; });
+  EXPECT_GE(kept_count, 45u);
 }
 
 TEST_F(IvfTest, EachSearchFindsTheEffortForItsTarget) {

@@ -9,7 +9,9 @@ namespace vectron::index {
 namespace {
 
 // To find n nodes, a search reads enough groups to see this many times n, and at least this many.
-constexpr size_t kSeenPerWanted = 8;
+// Groups are far less compact than lists, and a centroid costs a few hundred times less than a
+// list.
+constexpr size_t kSeenPerWanted = 128;
 constexpr size_t kGroupCountMin = 16;
 // A list that is only nearly the nearest costs an insertion little recall.
 constexpr size_t kInsertionGroupCount = 8;
@@ -62,11 +64,24 @@ std::shared_ptr<const IvfTree> IvfTree::Snapshot() {
 void IvfTree::Put(IvfNodeId id, std::shared_ptr<const IvfNode> node) {
   while (id >= id_end()) pages_.push_back(std::make_shared<Page>(Page{version_, {}}));
   std::shared_ptr<Page>& page = pages_[id / kPageSize];
-  if (page->version != version_) page = std::make_shared<Page>(Page{version_, page->nodes});
+  if (page->version != version_)
+    page = std::make_shared<Page>(Page{version_, page->nodes, page->versions});
+  page->versions[id % kPageSize] = version_;
   std::shared_ptr<const IvfNode>& place = page->nodes[id % kPageSize];
   if (place != nullptr) Count(*place, -1);
   place = std::move(node);
   if (place != nullptr) Count(*place, 1);
+}
+
+std::vector<IvfNodeId> IvfTree::ChangedSince(uint64_t version) const {
+  std::vector<IvfNodeId> ids;
+  for (size_t page = 0; page < pages_.size(); ++page) {
+    for (size_t i = 0; pages_[page]->version >= version && i < kPageSize; ++i) {
+      if (pages_[page]->versions[i] >= version)
+        ids.push_back(static_cast<IvfNodeId>(page * kPageSize + i));
+    }
+  }
+  return ids;
 }
 
 void IvfTree::Change(IvfNodeId id, absl::FunctionRef<void(IvfNode&)> change) {
@@ -115,21 +130,25 @@ IvfTree::Match IvfTree::Compare(const Probe& probe, Purpose purpose, IvfNodeId i
 }
 
 std::vector<IvfTree::Match> IvfTree::Nearest(Probe& probe, Purpose purpose, uint32_t level,
-                                             size_t count) const {
+                                             size_t count, const ListSet* among) const {
   if (level == node(root_).level) return {Compare(probe, purpose, root_)};
   const size_t typical_size = context_->list_size_max * 2 / 3;
-  size_t group_count =
-      std::max(purpose == Purpose::kInsertion ? kInsertionGroupCount : kGroupCountMin,
-               kSeenPerWanted * count / typical_size);
+  // The lists that are left out make the wanted ones that much rarer.
+  const size_t rank =
+      among != nullptr ? count * totals_.list_count / std::max<size_t>(among->count, 1) : count;
+  size_t group_count = purpose == Purpose::kInsertion
+                           ? kInsertionGroupCount
+                           : std::max(kGroupCountMin, kSeenPerWanted * rank / typical_size);
   for (;; group_count *= 2) {
     const std::vector<Match> groups = Nearest(probe, purpose, level + 1, group_count);
-    std::vector<Match> nearest = Descend(probe, purpose, groups, count);
+    std::vector<Match> nearest = Descend(probe, purpose, groups, count, among);
     if (nearest.size() == count || groups.size() < group_count) return nearest;
   }
 }
 
 std::vector<IvfTree::Match> IvfTree::Descend(Probe& probe, Purpose purpose,
-                                             std::span<const Match> groups, size_t count) const {
+                                             std::span<const Match> groups, size_t count,
+                                             const ListSet* among) const {
   const bool seeks_products = SeeksProducts(purpose);
   const Probe::Measure measure = seeks_products || space().metric() == Metric::kCosine
                                      ? Probe::Measure::kNegatedProduct
@@ -141,24 +160,30 @@ std::vector<IvfTree::Match> IvfTree::Descend(Probe& probe, Purpose purpose,
   std::vector<std::pair<double, IvfNodeId>> bounds;
   bounds.reserve(kept_max * 3 / 2 + context_->list_size_max);
   double limit = HUGE_VAL;
+  const auto trim = [&] {
+    std::nth_element(bounds.begin(), bounds.begin() + static_cast<ptrdiff_t>(kept_max),
+                     bounds.end());
+    limit = bounds[kept_max].first;
+    bounds.resize(kept_max);
+  };
   for (const Match& match : groups) {
     const IvfNode& group = node(match.id);
     ChargeWork(group.members.size() * 2 * work::kStep);
+    const auto is_wanted = [among](IvfMember member) { return among->has[member.node()] != 0; };
+    if (among != nullptr && std::none_of(group.members.begin(), group.members.end(), is_wanted))
+      continue;
     const std::span<double> values =
         probe.Estimate(measure, *group.centroid, match.product, group.chunks[0].codes)
             .Bounds(is_root ? 2 : 1);
     for (size_t i = 0; seeks_products && i < values.size(); ++i)
       values[i] -= optimism * node(group.members[i].node()).radius;
     for (size_t i = 0; i < values.size(); ++i) {
-      if (values[i] < limit) [[unlikely]]
+      if (values[i] < limit && (among == nullptr || is_wanted(group.members[i]))) [[unlikely]]
         bounds.emplace_back(values[i], group.members[i].node());
     }
-    if (bounds.size() <= (&match == &groups.back() ? kept_max : kept_max * 3 / 2)) continue;
-    std::nth_element(bounds.begin(), bounds.begin() + static_cast<ptrdiff_t>(kept_max),
-                     bounds.end());
-    limit = bounds[kept_max].first;
-    bounds.resize(kept_max);
+    if (bounds.size() > kept_max * 3 / 2) trim();
   }
+  if (bounds.size() > kept_max) trim();
   std::sort(bounds.begin(), bounds.end());
   const size_t compared_max = bounds.size();
   ChargeWork(compared_max * work::DistanceCost(space().row_size()));

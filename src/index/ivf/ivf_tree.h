@@ -115,6 +115,11 @@ class IvfTree {
       return std::pair(key, id) < std::pair(other.key, other.id);
     }
   };
+  // Some of the lists.
+  struct ListSet {
+    std::vector<uint8_t> has;  // 1 or 0, by id.
+    size_t count = 0;
+  };
   enum class Purpose : uint8_t { kInsertion, kSearch };
 
   // The root is an empty list.
@@ -127,6 +132,10 @@ class IvfTree {
   const IvfSpace& space() const { return context_->space; }
   const Totals& totals() const { return totals_; }
   IvfNodeId root() const { return root_; }
+  // Each snapshot has a higher version than the one before.
+  uint64_t version() const { return version_; }
+  // Returns the ids that may have another node, or none, than in the snapshot of that version.
+  std::vector<IvfNodeId> ChangedSince(uint64_t version) const;
   IvfNodeId id_end() const { return static_cast<IvfNodeId>(pages_.size() * kPageSize); }
   // Returns null if the id is free.
   const IvfNode* Find(IvfNodeId id) const {
@@ -135,8 +144,9 @@ class IvfTree {
   const IvfNode& node(IvfNodeId id) const { return *Find(id); }
 
   // Returns about the `count` nearest nodes of a level that the tree has, nearest first. There are
-  // fewer only if the level has no more.
-  std::vector<Match> Nearest(Probe& probe, Purpose purpose, uint32_t level, size_t count) const;
+  // fewer only if the level has no more. For level 0, `among` may restrict the result.
+  std::vector<Match> Nearest(Probe& probe, Purpose purpose, uint32_t level, size_t count,
+                             const ListSet* among = nullptr) const;
   Match Compare(const Probe& probe, Purpose purpose, IvfNodeId id) const;
 
   // These leave the links between nodes to the caller.
@@ -149,6 +159,7 @@ class IvfTree {
   struct Page {
     uint64_t version = 0;  // No snapshot has the page while this is the tree's.
     std::array<std::shared_ptr<const IvfNode>, kPageSize> nodes;
+    std::array<uint64_t, kPageSize> versions{};  // Of the tree when each node was put.
   };
 
   IvfTree(const IvfTree&) = default;
@@ -156,7 +167,7 @@ class IvfTree {
   bool SeeksProducts(Purpose purpose) const;
   // Returns the `count` nearest members of `groups`.
   std::vector<Match> Descend(Probe& probe, Purpose purpose, std::span<const Match> groups,
-                             size_t count) const;
+                             size_t count, const ListSet* among) const;
 
   std::shared_ptr<const IvfContext> context_;
   std::vector<std::shared_ptr<Page>> pages_;

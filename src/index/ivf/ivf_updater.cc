@@ -20,8 +20,6 @@ constexpr size_t kUnmergedChunksMax = 3;
 constexpr size_t kDeadDivisor = 8;
 // A search opens each file that it reads from, so there should not be many.
 constexpr size_t kFileCountTarget = 64;
-// Looking through the members of this many vectors takes about as long as inserting one.
-constexpr uint64_t kScannedVectorsPerInsertion = 10'000;
 
 }  // namespace
 
@@ -35,28 +33,28 @@ StatusOr<std::unique_ptr<IvfUpdater>> IvfUpdater::Open(Options options,
 
 IvfUpdater::IvfUpdater(Options options, IvfTree tree, std::vector<IvfFilePtr> files)
     : options_(std::move(options)),
-      writer_(std::move(tree), options_.source),
+      writer_(std::move(tree), options_.source, options_.runtime),
       files_(std::move(files)) {}
 
 StatusOr<size_t> IvfUpdater::Insert(std::span<const std::shared_ptr<const IvfBatch>> batches,
                                     const LiveNumbers& live) {
   VECTRON_RETURN_IF_ERROR(failure_);
+  const size_t dimension = tree().space().dimension();
   absl::flat_hash_map<Number, Number> next;
+  std::vector<IvfWriter::Vector> vectors;
   for (const std::shared_ptr<const IvfBatch>& batch : batches) {
     for (const auto& [previous, number] : batch->renumbered) {
       if (IsKnownDead(live, previous)) next[previous] = number;
     }
-  }
-  const bool pays = next.size() * kScannedVectorsPerInsertion > tree().totals().vector_count;
-  const NumberSet renumbered = pays ? writer_.Renumber(next) : NumberSet();
-  for (const std::shared_ptr<const IvfBatch>& batch : batches) {
     for (size_t i = 0; i < batch->numbers.size(); ++i) {
-      const Number number = batch->numbers[i];
-      if (IsKnownDead(live, number) || renumbered.Contains(number)) continue;
-      failure_ = writer_.Insert(number, &batch->values[i * tree().space().dimension()], live);
-      VECTRON_RETURN_IF_ERROR(failure_);
+      if (!IsKnownDead(live, batch->numbers[i]))
+        vectors.push_back({batch->numbers[i], &batch->values[i * dimension]});
     }
   }
+  const NumberSet renumbered = writer_.Renumber(next, vectors);
+  std::erase_if(vectors, [&](const auto& vector) { return renumbered.Contains(vector.number); });
+  failure_ = writer_.Insert(vectors, live);
+  VECTRON_RETURN_IF_ERROR(failure_);
   return renumbered.size();
 }
 

@@ -1,11 +1,13 @@
 #include "index/ivf/ivf_writer.h"
 
 #include <algorithm>
+#include <atomic>
 #include <cmath>
 #include <utility>
 
 #include "base/check.h"
 #include "base/coverage_mark.h"
+#include "base/thread.h"
 #include "index/ivf/ivf_files.h"
 
 namespace vectron::index {
@@ -18,8 +20,18 @@ constexpr size_t kSecondListCandidates = 8;
 // A list with less than this fraction of the maximum size is dissolved.
 constexpr size_t kSmallListDivisor = 8;
 // Splits and reassignments cause each other, for near-duplicates without end. So only the first few
-// splits after a change reassign.
+// splits after a change reassign, or the first rounds of splits after a batch.
 constexpr int kReassigningSplitsMax = 4;
+constexpr int kReassigningRoundsMax = 2;
+// The lists of a batch are chosen among the existing ones, so it must be smaller than the tree.
+constexpr uint64_t kBatchDivisor = 8;
+// This much work, about a millisecond, justifies starting a thread.
+constexpr size_t kVectorsPerThread = 32;
+constexpr size_t kListsPerThread = 64;
+// Looking through the members of this many vectors takes about as long as finding the lists near
+// one, which are this many.
+constexpr uint64_t kScannedVectorsPerLookup = 10'000;
+constexpr size_t kLookedUpListCount = 32;
 constexpr int kTwoMeansRounds = 4;
 
 size_t PositionOf(const IvfNode& node, Number number) {
@@ -37,11 +49,12 @@ size_t CountLostOriginals(const IvfNode& node, const LiveNumbers& live) {
   return count;
 }
 
-IvfWriter::IvfWriter(IvfTree tree, std::shared_ptr<const VectorSource> source)
+IvfWriter::IvfWriter(IvfTree tree, std::shared_ptr<const VectorSource> source, Runtime* runtime)
     : tree_(std::move(tree)),
       space_(tree_.space()),
       size_max_(tree_.context().list_size_max),
       source_(std::move(source)),
+      runtime_(runtime),
       groups_(tree_.id_end()) {
   for (IvfNodeId id = tree_.id_end(); id-- > 0;) {
     const IvfNode* const node = tree_.Find(id);
@@ -51,24 +64,124 @@ IvfWriter::IvfWriter(IvfTree tree, std::shared_ptr<const VectorSource> source)
   }
 }
 
-Status IvfWriter::Insert(Number number, const float* vector, const LiveNumbers& live) {
-  VECTRON_CHECK(number <= IvfMember::kNumberMax);
-  std::vector<float> row(space_.row_size());
-  space_.MakeRow(vector, row.data());
-  Probe probe(&space_, row.data());
-  const std::vector<Match> nearest = tree_.Nearest(probe, kInsertion, 0, kSecondListCandidates);
-  Append(nearest[0].id, {IvfMember(number), row.data()});
-  if (nearest.size() > 1) {
-    Append(ChooseSecondList(row.data(), probe, nearest),
-           {IvfMember(number, /*is_spilled=*/true), row.data()});
-  }
-  return SplitFullNodes(live);
+void IvfWriter::InParallel(size_t count, size_t count_per_thread,
+                           absl::FunctionRef<void(size_t)> run) const {
+  size_t thread_count = std::max<size_t>(count / count_per_thread, 1);
+  if (thread_count > 1) thread_count = std::min<size_t>(thread_count, UsableCores());
+  std::atomic<size_t> next{0};
+  runtime_->RunInParallel("ivf-insert", static_cast<int>(thread_count), [&](int) {
+    for (size_t i = next++; i < count; i = next++) run(i);
+  });
 }
 
-NumberSet IvfWriter::Renumber(const absl::flat_hash_map<Number, Number>& next) {
+Status IvfWriter::Insert(std::span<const Vector> vectors, const LiveNumbers& live) {
+  while (!vectors.empty()) {
+    const size_t count =
+        std::min<size_t>(vectors.size(), tree_.totals().vector_count / kBatchDivisor + 1);
+    VECTRON_RETURN_IF_ERROR(InsertBatch(vectors.first(count), live));
+    vectors = vectors.subspan(count);
+  }
+  return OkStatus();
+}
+
+Status IvfWriter::InsertBatch(std::span<const Vector> vectors, const LiveNumbers& live) {
+  const auto rows = std::make_unique_for_overwrite<float[]>(vectors.size() * space_.row_size());
+  const size_t copy_count = tree_.totals().list_count > 1 ? 2 : 1;
+  std::vector<Placement> placements(copy_count * vectors.size());
+  InParallel(vectors.size(), kVectorsPerThread, [&](size_t i) {
+    const Number number = vectors[i].number;
+    VECTRON_CHECK(number <= IvfMember::kNumberMax);
+    float* const row = &rows[i * space_.row_size()];
+    space_.MakeRow(vectors[i].values, row);
+    Probe probe(&space_, row);
+    const std::vector<Match> nearest = tree_.Nearest(probe, kInsertion, 0, kSecondListCandidates);
+    placements[copy_count * i] = {nearest[0].id, {IvfMember(number), row}};
+    if (copy_count == 1) return;
+    placements[2 * i + 1] = {ChooseSecondList(row, probe, nearest),
+                             {IvfMember(number, /*is_spilled=*/true), row}};
+  });
+  // These own the rows of the placements after the first round.
+  std::vector<Clustering> clusterings;
+  for (int round = 0; !placements.empty(); ++round) {
+    VECTRON_ASSIGN_OR_RETURN(
+        clusterings, Place(std::exchange(placements, {}), round < kReassigningRoundsMax, live));
+    VECTRON_RETURN_IF_ERROR(SplitFullNodes(live));
+    for (const Clustering& clustering : clusterings) {
+      for (const Entry& entry : clustering.reassigned) placements.push_back({0, entry});
+    }
+    InParallel(placements.size(), kVectorsPerThread,
+               [&](size_t i) { placements[i].id = ChooseNode(0, placements[i].entry); });
+  }
+  return OkStatus();
+}
+
+StatusOr<std::vector<IvfWriter::Clustering>> IvfWriter::Place(std::vector<Placement> placements,
+                                                              bool may_reassign,
+                                                              const LiveNumbers& live) {
+  struct Addition {
+    IvfNodeId id;
+    std::vector<Entry> entries;
+  };
+  std::stable_sort(placements.begin(), placements.end(),
+                   [](const Placement& a, const Placement& b) { return a.id < b.id; });
+  std::vector<Addition> additions;
+  for (const auto& [id, entry] : placements) {
+    if (additions.empty() || additions.back().id != id) additions.push_back({id, {}});
+    additions.back().entries.push_back(entry);
+  }
+  const auto first_full =
+      std::stable_partition(additions.begin(), additions.end(), [this](const Addition& addition) {
+        return tree_.node(addition.id).members.size() + addition.entries.size() <= size_max_;
+      });
+  const std::span<const Addition> fitting(additions.begin(), first_full);
+  const std::span<const Addition> full(first_full, additions.end());
+
+  std::vector<PagePtr> codes(fitting.size());
+  InParallel(fitting.size(), kListsPerThread,
+             [&](size_t i) { codes[i] = Encode(fitting[i].id, fitting[i].entries); });
+  std::vector<StatusOr<Clustering>> results(full.size());
+  InParallel(full.size(), std::max<size_t>(kIvfListSizeMax / size_max_, 1), [&](size_t i) {
+    results[i] = Cluster(full[i].id, full[i].entries, may_reassign, live);
+  });
+
+  for (size_t i = 0; i < fitting.size(); ++i) Append(fitting[i].id, fitting[i].entries, codes[i]);
+  std::vector<Clustering> clusterings;
+  for (size_t i = 0; i < full.size(); ++i) {
+    CoverageMark("ivf_list_split");
+    VECTRON_ASSIGN_OR_RETURN(clusterings.emplace_back(), std::move(results[i]));
+    Replace(full[i].id, std::move(clusterings.back().nodes));
+  }
+  return clusterings;
+}
+
+std::vector<IvfNodeId> IvfWriter::ListsToRenumber(const absl::flat_hash_map<Number, Number>& next,
+                                                  std::span<const Vector> vectors) const {
+  std::vector<IvfNodeId> ids;
+  if (next.size() * kScannedVectorsPerLookup > tree_.totals().vector_count) {
+    for (IvfNodeId id = 0; id < tree_.id_end(); ++id) ids.push_back(id);
+    return ids;
+  }
+  NumberSet wanted;
+  for (const auto& [previous, number] : next) wanted.Add(number);
+  std::vector<float> row(space_.row_size());
+  for (const Vector& vector : vectors) {
+    if (!wanted.Contains(vector.number)) continue;
+    space_.MakeRow(vector.values, row.data());
+    Probe probe(&space_, row.data());
+    for (const Match& match : tree_.Nearest(probe, kInsertion, 0, kLookedUpListCount))
+      ids.push_back(match.id);
+  }
+  std::sort(ids.begin(), ids.end());
+  ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
+  return ids;
+}
+
+NumberSet IvfWriter::Renumber(const absl::flat_hash_map<Number, Number>& next,
+                              std::span<const Vector> vectors) {
+  if (next.empty()) return {};
   absl::flat_hash_map<Number, int> list_counts;
   std::vector<IvfNodeId> ids;
-  for (IvfNodeId id = 0; id < tree_.id_end(); ++id) {
+  for (const IvfNodeId id : ListsToRenumber(next, vectors)) {
     const IvfNode* const node = tree_.Find(id);
     if (node == nullptr || node->level > 0) continue;
     for (const IvfMember member : node->members) {
@@ -132,29 +245,44 @@ std::vector<float> IvfWriter::RowOf(IvfNodeId id) const {
   return row;
 }
 
-void IvfWriter::Append(IvfNodeId id, Entry entry) {
+PagePtr IvfWriter::Encode(IvfNodeId id, std::span<const Entry> entries) const {
+  std::vector<const float*> rows;
+  for (const Entry& entry : entries) rows.push_back(entry.row);
+  return EncodeRows(space_, *tree_.node(id).centroid, rows);
+}
+
+void IvfWriter::Append(IvfNodeId id, std::span<const Entry> entries, const PagePtr& codes) {
   tree_.Change(id, [&](IvfNode& node) {
-    PagePtr codes = EncodeRows(space_, *node.centroid, {&entry.row, 1});
-    node.radius = std::max(node.radius, ResidualNormOf(space_, codes, 0));
+    node.members.reserve(node.members.size() + entries.size());
+    for (size_t i = 0; i < entries.size(); ++i) {
+      node.radius = std::max(node.radius, ResidualNormOf(space_, codes, i));
+      node.members.push_back(entries[i].member);
+    }
     const IvfChunk last = node.chunks.back();
     if (last.codes != nullptr || last.count == 0) node.chunks.pop_back();
-    if (last.codes != nullptr)
-      codes = JoinCodes(space_, {{{last.codes, 0, last.count}, {codes, 0, 1}}});
-    node.chunks.push_back({CodeCountOf(space_, codes), codes});
-    node.members.push_back(entry.member);
+    const PagePtr joined =
+        last.codes == nullptr
+            ? codes
+            : JoinCodes(space_, {{{last.codes, 0, last.count}, {codes, 0, entries.size()}}});
+    node.chunks.push_back({CodeCountOf(space_, joined), joined});
   });
-  const IvfNode& node = tree_.node(id);
-  if (node.level > 0) groups_[entry.member.node()] = id;
-  WidenGroups(node.level > 0 ? entry.member.node() : id);
+  if (tree_.node(id).level == 0) {
+    WidenGroups(id);
+  } else {
+    for (const Entry& entry : entries) {
+      groups_[entry.member.node()] = id;
+      WidenGroups(entry.member.node());
+    }
+  }
   if (tree_.node(id).members.size() > size_max_) full_ids_.push_back(id);
 }
 
-void IvfWriter::AppendToNearest(uint32_t level, Entry entry) {
+IvfNodeId IvfWriter::ChooseNode(uint32_t level, Entry entry) const {
   Probe probe(&space_, entry.row);
   const std::vector<Match> nearest = tree_.Nearest(probe, kInsertion, level, level == 0 ? 2 : 1);
   const IvfNode& first = tree_.node(nearest.front().id);
   const bool has_twin = PositionOf(first, entry.member.number()) < first.members.size();
-  Append(has_twin ? nearest.back().id : nearest.front().id, entry);
+  return has_twin ? nearest.back().id : nearest.front().id;
 }
 
 void IvfWriter::WidenGroups(IvfNodeId id) {
@@ -218,7 +346,6 @@ Status IvfWriter::SplitFullNodes(const LiveNumbers& live) {
     full_ids_.pop_back();
     const IvfNode* const node = tree_.Find(id);
     if (node == nullptr || node->members.size() <= size_max_) continue;
-    CoverageMark("ivf_list_split");
     VECTRON_RETURN_IF_ERROR(Recluster(id, split_count++ < kReassigningSplitsMax, live));
   }
   return OkStatus();
@@ -247,28 +374,63 @@ StatusOr<std::vector<IvfWriter::Entry>> IvfWriter::ReadEntries(const IvfNode& no
 
 Status IvfWriter::Recluster(IvfNodeId id, bool may_reassign, const LiveNumbers& live) {
   const uint32_t level = tree_.node(id).level;
+  VECTRON_ASSIGN_OR_RETURN(Clustering clustering, Cluster(id, {}, may_reassign, live));
+  Replace(id, std::move(clustering.nodes));
+  for (const Entry& entry : clustering.reassigned) Append(ChooseNode(level, entry), entry);
+  return OkStatus();
+}
+
+StatusOr<IvfWriter::Clustering> IvfWriter::Cluster(IvfNodeId id, std::span<const Entry> added,
+                                                   bool may_reassign,
+                                                   const LiveNumbers& live) const {
   std::vector<float> rows;
   VECTRON_ASSIGN_OR_RETURN(std::vector<Entry> entries, ReadEntries(tree_.node(id), live, &rows));
-  std::vector<Entry> reassigned;
-  if (level == 0 && entries.size() <= size_max_ / kSmallListDivisor) {
+  entries.insert(entries.end(), added.begin(), added.end());
+  Clustering clustering;
+  std::vector<std::span<Entry>> parts;
+  if (tree_.node(id).level == 0 && entries.size() <= size_max_ / kSmallListDivisor) {
     CoverageMark("ivf_list_dissolved");
-    reassigned = std::move(entries);
-    id == tree_.root() ? tree_.Put(id, std::make_shared<IvfNode>(EmptyIvfNode(space_, 0)))
-                       : Remove(id);
+    clustering.reassigned = entries;
   } else {
-    if (id == tree_.root()) {
-      tree_.set_root(Allocate(EmptyIvfNode(space_, level + 1)));
-      Append(tree_.root(), {IvfMember(id), RowOf(id).data()});
-    }
-    const std::span<Entry> all = entries;
-    const size_t cut = all.size() > size_max_ / 4 * 3 ? Bisect(all) : 0;
-    for (const std::span<Entry> part : {all.first(cut), all.subspan(cut)}) {
-      if (!part.empty()) AddNode(id, part, may_reassign ? &reassigned : nullptr);
-    }
-    Remove(id);
+    parts.push_back(entries);
   }
-  for (const Entry& entry : reassigned) AppendToNearest(level, entry);
-  return OkStatus();
+  while (!parts.empty()) {
+    const std::span<Entry> part = parts.back();
+    parts.pop_back();
+    if (part.size() > size_max_ / 4 * 3) {
+      const size_t cut = Bisect(part);
+      parts.insert(parts.end(), {part.subspan(cut), part.first(cut)});
+    } else {
+      clustering.nodes.push_back(
+          MakeNode(id, part, may_reassign ? &clustering.reassigned : nullptr));
+    }
+  }
+  clustering.rows.resize(clustering.reassigned.size() * space_.row_size());
+  float* kept = clustering.rows.data();
+  for (Entry& entry : clustering.reassigned) {
+    const float* const row = std::exchange(entry.row, kept);
+    kept = std::copy_n(row, space_.row_size(), kept);
+  }
+  return clustering;
+}
+
+void IvfWriter::Replace(IvfNodeId id, std::vector<IvfNode> nodes) {
+  const uint32_t level = tree_.node(id).level;
+  if (id == tree_.root()) {
+    if (nodes.empty()) return tree_.Put(id, std::make_shared<IvfNode>(EmptyIvfNode(space_, 0)));
+    tree_.set_root(Allocate(EmptyIvfNode(space_, level + 1)));
+    Append(tree_.root(), {IvfMember(id), RowOf(id).data()});
+  }
+  for (IvfNode& node : nodes) {
+    const IvfNodeId added = Allocate(std::move(node));
+    for (const IvfMember member : tree_.node(added).members) {
+      if (level > 0) groups_[member.node()] = added;
+    }
+    const std::vector<float> row = RowOf(added);
+    const Entry entry{IvfMember(added), row.data()};
+    Append(ChooseNode(level + 1, entry), entry);
+  }
+  Remove(id);
 }
 
 std::vector<float> IvfWriter::MeanOf(std::span<const Entry> entries) const {
@@ -295,6 +457,8 @@ size_t IvfWriter::Bisect(std::span<Entry> entries) const {
   std::vector<float> high(entries.back().row, entries.back().row + space_.row_size());
   std::vector<float> axis(space_.row_size());
   std::vector<std::pair<float, Entry>> projected(count);
+  std::vector<const std::byte*> rows(count);
+  std::vector<float> products(count);
   for (int round = 0; round < kTwoMeansRounds; ++round) {
     if (round > 0) {
       low = MeanOf(entries.first(cut));
@@ -309,8 +473,10 @@ size_t IvfWriter::Bisect(std::span<Entry> entries) const {
     const float middle =
         (space_.Product(axis.data(), low.data()) + space_.Product(axis.data(), high.data())) / 2;
     size_t low_count = 0;
+    for (size_t i = 0; i < count; ++i) rows[i] = reinterpret_cast<const std::byte*>(entries[i].row);
+    space_.kernels().dot_floats(axis.data(), rows.data(), count, axis.size(), products.data());
     for (size_t i = 0; i < count; ++i) {
-      projected[i] = {space_.Product(axis.data(), entries[i].row), entries[i]};
+      projected[i] = {products[i], entries[i]};
       low_count += projected[i].first < middle ? 1 : 0;
     }
     std::stable_sort(projected.begin(), projected.end(),
@@ -321,8 +487,8 @@ size_t IvfWriter::Bisect(std::span<Entry> entries) const {
   return cut;
 }
 
-void IvfWriter::AddNode(IvfNodeId old, std::span<const Entry> entries,
-                        std::vector<Entry>* reassigned) {
+IvfNode IvfWriter::MakeNode(IvfNodeId old, std::span<const Entry> entries,
+                            std::vector<Entry>* reassigned) const {
   const std::vector<float> mean = MeanOf(entries);
   // Returns the distance of each entry from a centroid, in the order in which insertions see them.
   std::vector<float> difference(mean.size());
@@ -362,14 +528,7 @@ void IvfWriter::AddNode(IvfNodeId old, std::span<const Entry> entries,
     node.radius =
         std::max(node.radius, std::hypot(ResidualNormOf(space_, node.chunks[0].codes, i), below));
   }
-
-  const IvfNodeId id = Allocate(std::move(node));
-  const IvfNode& added = tree_.node(id);
-  for (const IvfMember member : added.members) {
-    if (added.level > 0) groups_[member.node()] = id;
-  }
-  if (added.members.size() > size_max_) full_ids_.push_back(id);
-  AppendToNearest(added.level + 1, {IvfMember(id), RowOf(id).data()});
+  return node;
 }
 
 Status IvfWriter::Recenter(IvfNodeId id, const LiveNumbers& live) {
