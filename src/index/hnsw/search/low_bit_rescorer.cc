@@ -33,7 +33,9 @@ LowBitRescorer::Verdict LowBitRescorer::Rescore(const Scorer& scorer, const Sear
     best_.insert(best_.end(), batch.begin(), batch.end());
     std::sort(best_.begin(), best_.end(), order_);
     best_.resize(std::min(best_.size(), k_ + 1));
-    is_at_limit = IsAtLimit(scorer, plan.rescore_limit);
+    is_at_limit =
+        IsAtLimit(scorer, plan.rescore_limit) &&
+        (!plan.favors_recall || rescored_.size() >= plan.rescore_limit * kTightClusterFactor);
   }
   *hits = best_;
   // Estimate the recall loss. For each hit, add the probability that a vector with the same true

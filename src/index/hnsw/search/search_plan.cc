@@ -43,11 +43,7 @@ void PlanRescoring(const SearchOptions& search, const SearchFacts& facts, size_t
     plan->ef_min = std::max(k + 1 + 2 * k / facts.bits, oversampled);
     plan->ef = std::max<size_t>(search.Width(), plan->ef_min);
     plan->rescore_count = oversampled + 1;
-    // A beam width bounds the work, but a recall target must also be met for queries that are far
-    // from all vectors, where many are within the codes' error.
-    constexpr size_t kTargetLimitFactor = 8;
-    plan->rescore_limit =
-        (plan->ef * 3 / 2 + 3 * k) * (search.effort.ef == 0 ? kTargetLimitFactor : 1);
+    plan->rescore_limit = plan->ef * 3 / 2 + 3 * k;
     for (int i = 0; i < facts.widenings; ++i) plan->ef_min = plan->ef *= kEfGrowth;
     plan->can_widen = facts.widenings < kWideningsMax && plan->ef * kEfGrowth <= kEfficientEfMax;
     plan->found_capacity = plan->ef * std::max(plan->ef_factor_max, kAdaptiveEfFactorMax);
@@ -193,6 +189,7 @@ SearchPlan PlanSearch(const HnswOptions& index, const SearchOptions& search,
   const uint64_t width = std::max<size_t>(oversampled, search.Width());
   SearchPlan plan;
   PlanRescoring(search, facts, oversampled, &plan);
+  plan.favors_recall = search.effort.ef == 0 || index.quantization == Quantization::kAuto;
   const bool is_auto = search.filter_plan == FilterPlan::kAuto;
   plan.is_scan = search.exact || search.filter_plan == FilterPlan::kScan ||
                  (is_auto && IsScanCheaper(index, search, facts.live_count, width));

@@ -38,8 +38,11 @@ struct SearchPlan {
   // Otherwise it is a FullScan, which is more accurate but reads any number of vectors.
   bool limits_scan_reads = false;
 
-  size_t ef = 0;              // Beam width.
-  size_t ef_min = 0;          // The narrowest beam that holds the candidates to rescore.
+  size_t ef = 0;      // Beam width.
+  size_t ef_min = 0;  // The narrowest beam that holds the candidates to rescore.
+  // Whether any search may rescore as many as one in a tight cluster. A query that is far from all
+  // vectors needs that. Only a client that has set both the width and the beam gets fewer reads.
+  bool favors_recall = false;
   size_t ef_factor_max = 1;   // How far adaptive ef may widen the beam (see Beam).
   size_t found_capacity = 0;  // Candidates to keep.
   size_t rescore_count = 0;   // Candidates to rescore at least.
