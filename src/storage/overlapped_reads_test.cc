@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <filesystem>
 #include <string>
 #include <vector>
 
@@ -14,12 +15,13 @@
 namespace {
 
 // If this is set, every other read that does not wait finds its data in the page cache, and appends
-// 'c'. Each read that is started in the background appends 's'.
+// 'c'. Each read that is started in the background appends 's', and each that waits for a
+// value in a blob file appends 'w'.
 thread_local std::string* read_events = nullptr;
 
 }  // namespace
 
-// These two replace the C library's functions in this test program.
+// These replace the C library's functions in this test program.
 extern "C" ssize_t preadv2(int fd, const iovec* buffers, int count, off_t offset, int flags) {
   if (read_events == nullptr) return syscall(SYS_preadv2, fd, buffers, count, offset, 0, flags);
   if (read_events->size() % 2 == 1) {
@@ -35,10 +37,21 @@ extern "C" ssize_t readahead(int fd, off64_t offset, size_t size) noexcept {
   return syscall(SYS_readahead, fd, offset, size);
 }
 
+// The C library's header may define pread inline, so only the symbol has that name.
+ssize_t RecordedPread(int fd, void* buffer, size_t size, off_t offset) __asm__("pread");
+ssize_t RecordedPread(int fd, void* buffer, size_t size, off_t offset) {
+  constexpr size_t kFooterBytesMax = 64;  // Opening a blob file reads its header and footer.
+  if (read_events != nullptr && size > kFooterBytesMax &&
+      std::filesystem::read_symlink("/proc/self/fd/" + std::to_string(fd)).extension() == ".blob") {
+    *read_events += 'w';
+  }
+  return syscall(SYS_pread64, fd, buffer, size, offset);
+}
+
 namespace vectron::storage {
 namespace {
 
-TEST(OverlappedReads, MultiGetTakesCachedBlobsAtOnceAndStartsTheReadsOfAllOthers) {
+TEST(OverlappedReads, MultiGetStartsAllUncachedBlobReadsBeforeItWaitsForOne) {
   constexpr size_t kBlobCount = 40;  // More than RocksDB looks up at once.
   const vectron::testing::TempDir dir;
   DatabaseOptions options{.dir = dir.Join("db"),
@@ -69,7 +82,7 @@ TEST(OverlappedReads, MultiGetTakesCachedBlobsAtOnceAndStartsTheReadsOfAllOthers
   read_events = nullptr;
   std::string expected;
   while (expected.size() < kBlobCount) expected += "cs";
-  EXPECT_EQ(events, expected);
+  EXPECT_EQ(events, expected + std::string(kBlobCount / 2, 'w'));
   for (size_t i = 0; i <= kBlobCount; ++i) {
     EXPECT_TRUE(found[i]);
     EXPECT_EQ(values[i].ToString(), value_of(keys[i]));
