@@ -161,9 +161,11 @@ class TarReader final : public ByteSource {
   const TarHandle tar_{archive_read_new(), archive_read_free};
 };
 
-// Encodes the manifest without archive_sha256, because an archive cannot contain its own hash.
+// Encodes the manifest without archive_sha256, because an archive cannot contain its own hash,
+// and without the sequence number, which has a meaning only in one target.
 std::string EncodeTarManifest(Manifest manifest) {
   manifest.archive_sha256.clear();
+  manifest.sequence = 0;
   return EncodeManifest(manifest);
 }
 

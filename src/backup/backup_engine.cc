@@ -96,17 +96,30 @@ Status VerifyBackup(const std::string& name, Repository* repository, Job* job) {
                                           name, corrupt_count, files.size()));
 }
 
+// Returns a Unix time after which no backup or collection can have been created. If this node's
+// clock is not past `newest_ms`, that clock may be the wrong one, so the target's clock decides.
+int64_t LatestPossibleMs(int64_t newest_ms, const Clock& clock, Repository* repository,
+                         const CancellationCheck& check) {
+  const int64_t latest_ms = clock.WallTimeMs() + Repository::kClockToleranceMs;
+  if (newest_ms <= latest_ms) return latest_ms;
+  const auto lock = repository->LockShared(check);
+  if (!lock.ok()) return latest_ms;
+  return std::max(latest_ms, (*lock)->acquired_at_ms() + Repository::kClockToleranceMs);
+}
+
 // Returns the Unix time of the oldest of the collections' newest good backups. A backup is good if
 // it has points, and no file that it needs is missing or known to be damaged. A collection without
 // one counts with the time of its creation. Returns 0 if no collection has one, and nullopt if the
-// target has no backup of the cluster at all.
+// target has no backup of the cluster at all. A time in the future would silence the alert until
+// then, so such a backup is ignored, and such a collection counts with 0.
 StatusOr<std::optional<int64_t>> FindBackedUpUntilMs(const cluster::ClusterMap& map,
-                                                     const std::string& cluster_id,
-                                                     Repository* repository) {
+                                                     const ClusterAccess& cluster,
+                                                     Repository* repository,
+                                                     const CancellationCheck& check) {
   VECTRON_ASSIGN_OR_RETURN(std::vector<BackupInfo> backups, repository->List());
   std::erase_if(backups, [&](const BackupInfo& info) {
     return info.label == kSnapshotLabel || info.label == kUploadLabel ||
-           info.cluster_id != cluster_id;
+           info.cluster_id != cluster.cluster_id;
   });
   if (backups.empty()) return std::optional<int64_t>();
   VECTRON_ASSIGN_OR_RETURN(const auto files, repository->ListUsableFiles());
@@ -114,8 +127,14 @@ StatusOr<std::optional<int64_t>> FindBackedUpUntilMs(const cluster::ClusterMap& 
     const auto found = files.find(file.sha256);
     return found != files.end() && found->second == file.size_bytes;
   };
+  int64_t highest_ms = 0;
+  for (const BackupInfo& info : backups) highest_ms = std::max(highest_ms, info.created_at_ms);
+  for (const auto& [name, info] : map.collections)
+    highest_ms = std::max(highest_ms, info.created_at_ms);
+  const int64_t latest_ms = LatestPossibleMs(highest_ms, *cluster.runtime, repository, check);
   std::map<CollectionId, int64_t> newest_ms;
   for (const BackupInfo& info : backups) {
+    if (info.created_at_ms > latest_ms) continue;
     const StatusOr<Manifest> manifest = repository->ReadManifest(info.backup.name);
     if (ReasonOf(manifest.status()) == Reason::kBackupNotFound) continue;
     VECTRON_RETURN_IF_ERROR(manifest.status());
@@ -131,8 +150,8 @@ StatusOr<std::optional<int64_t>> FindBackedUpUntilMs(const cluster::ClusterMap& 
     if (IsStagingName(name)) continue;
     const auto found = newest_ms.find(collection.id);
     has_backup |= found != newest_ms.end();
-    until_ms =
-        std::min(until_ms, found != newest_ms.end() ? found->second : collection.created_at_ms);
+    const int64_t time_ms = found != newest_ms.end() ? found->second : collection.created_at_ms;
+    until_ms = std::min(until_ms, time_ms <= latest_ms ? time_ms : 0);
   }
   return std::optional(has_backup ? until_ms : 0);
 }
@@ -372,7 +391,8 @@ class BackupEngineImpl final : public BackupEngine {
     const cluster::ClusterMapPtr map = cluster_.cached_map();
     if (map == nullptr) return;
     Repository* const repository = repositories_.at(target).get();
-    const auto until_ms = FindBackedUpUntilMs(*map, cluster_.cluster_id, repository);
+    const auto until_ms =
+        FindBackedUpUntilMs(*map, cluster_, repository, [this] { return CheckServing(); });
     MutexLock lock(mutex_);
     if (listing < newest_listings_[target]) return;
     newest_listings_[target] = listing;

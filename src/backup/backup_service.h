@@ -90,6 +90,7 @@ struct BackupInfo {
   BackupRef backup;
   Status error;  // Why the manifest is unreadable. If not OK, the fields below are empty.
   int64_t created_at_ms = 0;
+  uint64_t sequence = 0;  // See Manifest::sequence.
   std::string label;
   // Total size of the backup's distinct files, including those shared with other backups.
   uint64_t size_bytes = 0;
@@ -160,7 +161,7 @@ class BackupService {
 
   // --- Methods that block on the target. Do not call them on a network thread. ---
 
-  // Returns the target's backups, oldest first.
+  // Returns the target's backups in the order in which they were made, whatever their times.
   virtual StatusOr<std::vector<BackupInfo>> List(const std::string& target) = 0;
   virtual StatusOr<BackupInfo> Describe(const BackupRef& backup) = 0;
 

@@ -217,7 +217,7 @@ Status BackUpCollections(const CollectionsByName& selected, const CreateOptions&
 
 Status CreateBackup(const CreateOptions& options, const ClusterAccess& cluster,
                     Repository* repository, Job* job) {
-  Manifest manifest{cluster.runtime->WallTimeMs(), options.label, {}, "", cluster.cluster_id};
+  Manifest manifest{0, options.label, {}, "", cluster.cluster_id};
   for (const int64_t time_ms : cluster.ClockCorrectionsMs())
     manifest.clock_corrected_at_ms = time_ms;
   VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster.ReadMap(job));
@@ -236,6 +236,7 @@ Status CreateBackup(const CreateOptions& options, const ClusterAccess& cluster,
   VECTRON_ASSIGN_OR_RETURN(
       const std::unique_ptr<Repository::Writer> writer,
       repository->BeginWrite(options.backup.name, [job] { return job->CheckCancelled(); }));
+  manifest.created_at_ms = writer->started_at_ms();
   Status failure;
   const Status uploaded =
       BackUpCollections(selected, options, cluster, writer.get(), job, &manifest, &failure);

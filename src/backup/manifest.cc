@@ -117,6 +117,7 @@ StatusOr<Manifest> DecodeManifestPayload(std::string_view payload) {
   VECTRON_RETURN_IF_ERROR(cluster::ParseBounded(payload, &in));
   Manifest manifest{in.created_at_ms(), in.label(), {}, in.archive_sha256(), in.cluster_id()};
   manifest.clock_corrected_at_ms = in.clock_corrected_at_ms();
+  manifest.sequence = in.sequence();
   if (!manifest.archive_sha256.empty() && !IsSha256Hex(manifest.archive_sha256)) {
     return InvalidArgument("the archive's hash is malformed");
   }
@@ -190,6 +191,7 @@ std::string EncodeManifest(const Manifest& manifest) {
   out.set_archive_sha256(manifest.archive_sha256);
   out.set_cluster_id(manifest.cluster_id);
   out.set_clock_corrected_at_ms(manifest.clock_corrected_at_ms);
+  out.set_sequence(manifest.sequence);
   for (const std::string& name : manifest.missing_collections) out.add_missing_collections(name);
   for (const ApiKey& key : manifest.api_keys) ToProto(key, out.add_api_keys());
   for (const CollectionBackup& collection : manifest.collections) {

@@ -50,7 +50,7 @@ struct CollectionBackup {
 
 // Describes the contents of a backup. It does not contain the backup's name.
 struct Manifest {
-  int64_t created_at_ms = 0;  // Unix time at which the backup began.
+  int64_t created_at_ms = 0;  // Unix time at which the backup began. It may be wrong.
   std::string label;          // Optional. Groups backups for retention; see CreateOptions::label.
   std::vector<CollectionBackup> collections;
   // The hex SHA-256 of the backup when exported as a single archive file (archive.h), or empty if
@@ -60,6 +60,9 @@ struct Manifest {
   std::vector<std::string> missing_collections = {};  // Those that could not be backed up.
   std::vector<ApiKey> api_keys = {};
   int64_t clock_corrected_at_ms = 0;  // The last of ClusterAccess::ClockCorrectionsMs, or 0.
+  // Orders the backups of a target without a clock: it exceeds that of every backup that existed
+  // when this one began. Set by Repository::Writer::Commit. Releases up to 2.0 left it at 0.
+  uint64_t sequence = 0;
 
   bool has_points() const;
   // Whether the backup has points, and all the collections that it should have.

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdlib>
 #include <set>
 #include <tuple>
 #include <utility>
@@ -97,7 +98,8 @@ Status Repository::Writer::Add(const BackupFile& file, ByteSource* source) {
   return OkStatus();
 }
 
-Status Repository::Writer::Commit(const Manifest& manifest) {
+Status Repository::Writer::Commit(Manifest manifest) {
+  manifest.sequence = sequence_;
   // List the files again, in case a garbage collection deleted some. If the store's clock jumped or
   // this machine was suspended, the lock can look expired to others but valid to this process.
   VECTRON_ASSIGN_OR_RETURN(stored_, repository_.ListObjects(kFilesPrefix));
@@ -128,6 +130,16 @@ Status Repository::Writer::Commit(const Manifest& manifest) {
   has_uncommitted_files_ = false;
   RecordVerifications();
   return OkStatus();
+}
+
+void Repository::Writer::ChooseStartTime() {
+  started_at_ms_ = repository_.runtime_.WallTimeMs();
+  const int64_t lead_ms = started_at_ms_ - lock_->acquired_at_ms();
+  if (std::abs(lead_ms) <= kClockToleranceMs) return;
+  started_at_ms_ = lock_->acquired_at_ms();
+  warnings_.push_back(fmt::format(
+      "this node's clock is {} that of backup target '{}', so the backup has the target's time",
+      lead_ms > 0 ? "ahead of" : "behind", repository_.target_));
 }
 
 void Repository::Writer::RecordVerifications() {
@@ -161,7 +173,8 @@ StatusOr<std::vector<BackupInfo>> Repository::List() {
     }
   }
   std::sort(backups.begin(), backups.end(), [](const BackupInfo& a, const BackupInfo& b) {
-    return std::tie(a.created_at_ms, a.backup.name) < std::tie(b.created_at_ms, b.backup.name);
+    return std::tie(a.sequence, a.created_at_ms, a.backup.name) <
+           std::tie(b.sequence, b.created_at_ms, b.backup.name);
   });
   return backups;
 }
@@ -171,6 +184,7 @@ StatusOr<BackupInfo> Repository::Describe(const std::string& name) {
   BackupInfo info;
   info.backup = {target_, name};
   info.created_at_ms = manifest.created_at_ms;
+  info.sequence = manifest.sequence;
   info.label = manifest.label;
   info.cluster_id = manifest.cluster_id;
   info.missing_collections = manifest.missing_collections;
@@ -231,7 +245,8 @@ StatusOr<std::map<std::string, uint64_t>> Repository::ListUsableFiles() {
 
 StatusOr<std::unique_ptr<TargetLock>> Repository::LockShared(const CancellationCheck& check) {
   for (const Deadline deadline = runtime_.Now() + kLockWaitMax; runtime_.Now() < deadline;) {
-    auto lock = TargetLock::TryAcquire(store_.get(), TargetLock::Mode::kShared, &runtime_, lease_);
+    auto lock =
+        TargetLock::TryAcquire(store_.get(), TargetLock::Mode::kShared, &runtime_, lease_, check);
     if (!lock.ok()) return AnnotateWithTarget(lock.status());
     if (*lock != nullptr) return lock;
     VECTRON_RETURN_IF_ERROR(check());
@@ -249,6 +264,9 @@ StatusOr<std::unique_ptr<Repository::Writer>> Repository::BeginWrite(
   VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<TargetLock> lock, LockShared(check));
   std::unique_ptr<Writer> writer(new Writer(this, name, std::move(lock)));
   if (!warning->empty()) writer->warnings_.push_back(*warning);
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<BackupInfo> backups, List());
+  if (!backups.empty()) writer->sequence_ = std::min(backups.back().sequence, UINT64_MAX - 1) + 1;
+  writer->ChooseStartTime();
   // No file is deleted while the lock is held, so the listing stays valid.
   VECTRON_ASSIGN_OR_RETURN(writer->stored_, ListObjects(kFilesPrefix));
   VECTRON_ASSIGN_OR_RETURN(const auto damaged, ListObjects(kDamagedPrefix));
@@ -283,11 +301,11 @@ Status Repository::CollectGarbage(const CancellationCheck& check) {
   VECTRON_ASSIGN_OR_RETURN(const auto markers, ListObjects(kLocksPrefix));
   if (markers.empty()) return OkStatus();
   const auto lock =
-      TargetLock::TryAcquire(store_.get(), TargetLock::Mode::kExclusive, &runtime_, lease_);
+      TargetLock::TryAcquire(store_.get(), TargetLock::Mode::kExclusive, &runtime_, lease_, check);
   if (!lock.ok() || *lock == nullptr) return AnnotateWithTarget(lock.status());
-  if ((*lock)->stale_keys().empty()) return OkStatus();
+  if ((*lock)->gc_markers().empty()) return OkStatus();
   VECTRON_RETURN_IF_ERROR(DeleteUnusedFiles(**lock, check));
-  for (const std::string& key : (*lock)->stale_keys()) {
+  for (const std::string& key : (*lock)->gc_markers()) {
     VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(store_->Delete(key)));
   }
   return OkStatus();

@@ -19,9 +19,6 @@
 
 namespace vectron::backup {
 
-// Called periodically by long operations. Returning an error cancels the operation.
-using CancellationCheck = std::function<Status()>;
-
 // The backups in one backup target, which is a directory or an S3 bucket (ADR 61). Its objects are:
 //
 //   manifests/<name>  Written last, so a backup exists if and only if its manifest does.
@@ -34,6 +31,8 @@ using CancellationCheck = std::function<Status()>;
 class Repository {
  public:
   static constexpr std::chrono::hours kVerificationLifetime{7 * 24};
+  // Clocks that differ by no more than this count as equal.
+  static constexpr int64_t kClockToleranceMs = 300'000;
 
   // Writes one backup. Must not outlive its repository. Not thread-safe.
   class Writer {
@@ -49,7 +48,11 @@ class Repository {
     Status Add(const BackupFile& file, ByteSource* source);
     // Makes the backup visible. Returns CORRUPTION unless each of its files was added or found
     // intact.
-    Status Commit(const Manifest& manifest);
+    Status Commit(Manifest manifest);
+
+    // The Unix time at which the writer began. If this node's clock differs from the target's, it
+    // is the target's time, which is the same for all nodes.
+    int64_t started_at_ms() const { return started_at_ms_; }
 
     // What the operator should know about the target, such as that it had damaged files.
     const std::vector<std::string>& warnings() const { return warnings_; }
@@ -57,6 +60,7 @@ class Repository {
    private:
     friend class Repository;
     Writer(Repository* repository, std::string name, std::unique_ptr<TargetLock> lock);
+    void ChooseStartTime();
     void RecordVerifications();
 
     Repository& repository_;
@@ -65,6 +69,8 @@ class Repository {
     std::map<std::string, ObjectInfo> stored_;      // By hash.
     std::map<std::string, TimePoint> verified_at_;  // Of the intact files, by hash.
     std::vector<std::string> warnings_;
+    uint64_t sequence_ = 1;
+    int64_t started_at_ms_ = 0;
     bool has_uncommitted_files_ = false;
   };
 

@@ -79,11 +79,12 @@ class RepositoryTest : public ::testing::Test {
   void Overwrite(const std::string& key, const std::string& bytes) const {
     std::ofstream(temp_.Join(key)) << bytes;
   }
-  // Backdates the lock file `key`, so that its lease appears to have expired.
-  void Expire(const std::string& key) const {
+  void Shift(const std::string& key, std::chrono::seconds offset) const {
     const std::string path = temp_.Join(key);
-    std::filesystem::last_write_time(path, std::filesystem::last_write_time(path) - 2 * kTestLease);
+    std::filesystem::last_write_time(path, std::filesystem::last_write_time(path) + offset);
   }
+  // Backdates the lock file `key`, so that its lease appears to have expired.
+  void Expire(const std::string& key) const { Shift(key, -2 * kTestLease); }
 
   testing::TempDir temp_;
   vectron::testing::ManualRuntime runtime_;
@@ -159,12 +160,39 @@ TEST_F(RepositoryTest, WritersWaitForAGarbageCollection) {
   Overwrite("locks/exclusive-dead", "");
   int wait_count = 0;
   const auto writer = repository_.BeginWrite("b", [&] {
-    ++wait_count;
-    Expire("locks/exclusive-dead");
+    if (++wait_count == 3) std::filesystem::remove(temp_.Join("locks/exclusive-dead"));
     return OkStatus();
   });
   EXPECT_EQ(writer.status(), OkStatus());
-  EXPECT_EQ(wait_count, 1);
+  EXPECT_EQ(wait_count, 3);
+}
+
+TEST_F(RepositoryTest, ALockFromTheFutureExpires) {
+  ASSERT_EQ(Store("a", {"kept"}), OkStatus());
+  for (const std::string key : {"locks/shared-dead", "locks/exclusive-dead"}) {
+    Overwrite(key, "");
+    Shift(key, std::chrono::hours(365 * 24));
+  }
+  EXPECT_EQ(Store("b", {"kept"}), OkStatus());
+  Overwrite("files/" + Sha256Hex("orphan"), "orphan");
+  ASSERT_EQ(repository_.CollectGarbage(NeverCancel), OkStatus());
+  EXPECT_THAT(Entries("files"), SizeIs(1));
+  EXPECT_THAT(Entries("locks"), IsEmpty());
+}
+
+TEST_F(RepositoryTest, ALockThatIsRenewedHoldsWhateverItsTime) {
+  ASSERT_EQ(Store("a", {"kept"}), OkStatus());
+  Overwrite("files/" + Sha256Hex("uncommitted"), "uncommitted");
+  for (const int days : {-365, 365}) {
+    Overwrite("locks/shared-alive", "");
+    Shift("locks/shared-alive", std::chrono::hours(24 * days));
+    const auto renew = [&] {
+      Shift("locks/shared-alive", std::chrono::seconds(1));
+      return OkStatus();
+    };
+    ASSERT_EQ(repository_.CollectGarbage(renew), OkStatus());
+    EXPECT_THAT(Entries("files"), SizeIs(2));
+  }
 }
 
 TEST_F(RepositoryTest, CommitFailsIfAFileIsMissingOrTheLeaseExpired) {
@@ -279,6 +307,16 @@ TEST_F(RepositoryTest, RetentionCountsOnlyCompleteBackups) {
   adjust_ = [](Manifest*) {};
   Schedule("c", 2);
   EXPECT_THAT(BackupNames(), ElementsAre("b", "partial", "c"));
+}
+
+TEST_F(RepositoryTest, RetentionIgnoresTheTimesOfBackups) {
+  int night = 0;
+  for (const int64_t time_ms : {5'000, 9'000'000, 6'000, 10, 7'000, 20}) {
+    time_ms_ = time_ms;
+    Schedule(std::to_string(++night), 2);
+    if (night == 1) continue;
+    EXPECT_THAT(BackupNames(), ElementsAre(std::to_string(night - 1), std::to_string(night)));
+  }
 }
 
 TEST_F(RepositoryTest, RetentionNeverDeletesANewerBackup) {

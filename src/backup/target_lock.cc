@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdlib>
 
 #include "backup/streams.h"
 #include "base/logging.h"
@@ -26,17 +27,18 @@ TargetLock::TargetLock(ObjectStore* store, Mode mode, Runtime* runtime, Duration
       renewed_at_(runtime->Now()) {}
 
 StatusOr<std::unique_ptr<TargetLock>> TargetLock::TryAcquire(ObjectStore* store, Mode mode,
-                                                             Runtime* runtime, Duration lease) {
+                                                             Runtime* runtime, Duration lease,
+                                                             const CancellationCheck& check) {
   std::unique_ptr<TargetLock> lock(new TargetLock(store, mode, runtime, lease));
   VECTRON_RETURN_IF_ERROR(lock->Renew());
   lock->is_written_ = true;
-  VECTRON_ASSIGN_OR_RETURN(const bool has_conflict, lock->HasConflict());
-  if (has_conflict) return nullptr;
   lock->renewal_.emplace(
       runtime, PeriodicTask::Options{"backup-lock", lease / 6}, [self = lock.get()] {
         const Status renewed = self->Renew();
         if (!renewed.ok()) VECTRON_LOG_WARN("backup: cannot renew a lock: {}", renewed.ToString());
       });
+  VECTRON_ASSIGN_OR_RETURN(const bool has_conflict, lock->HasConflict(check));
+  if (has_conflict) return nullptr;
   return lock;
 }
 
@@ -64,30 +66,47 @@ Status TargetLock::Renew() {
   return OkStatus();
 }
 
-StatusOr<bool> TargetLock::HasConflict() {
-  VECTRON_ASSIGN_OR_RETURN(const std::vector<ObjectInfo> objects, store_.List(kLocksPrefix));
-  const auto own = std::find_if(objects.begin(), objects.end(),
-                                [this](const ObjectInfo& object) { return object.key == key_; });
-  if (own == objects.end()) {
-    return MakeError(Reason::kUnavailable,
-                     "the backup target's object listing omits the lock that was just written");
+StatusOr<bool> TargetLock::HasConflict(const CancellationCheck& check) {
+  VECTRON_ASSIGN_OR_RETURN(const auto others, ListConflicting());
+  if (others.empty()) return false;
+  const int64_t lease_ms = std::chrono::ceil<std::chrono::milliseconds>(lease_).count();
+  for (const auto& [key, modified_at_ms] : others) {
+    if (std::abs(modified_at_ms - acquired_at_ms_) <= lease_ms) return true;
   }
-  const int64_t expiry_cutoff_ms =
-      own->modified_at_ms - std::chrono::ceil<std::chrono::milliseconds>(lease_).count();
-  for (const ObjectInfo& object : objects) {
-    if (object.key == key_) continue;
-    const bool is_exclusive = object.key.starts_with(LockPrefix(Mode::kExclusive));
-    const bool is_lock = is_exclusive || object.key.starts_with(LockPrefix(Mode::kShared));
-    // The same prefix also holds markers that request a garbage collection of the backup target.
-    // They never conflict with a lock, and are reported in stale_keys() with the expired locks.
-    if (!is_lock && !object.key.starts_with(kGcMarkerPrefix)) continue;
-    if (!is_lock || object.modified_at_ms < expiry_cutoff_ms) {
-      stale_keys_.push_back(object.key);
-    } else if (is_exclusive || mode_ == Mode::kExclusive) {
-      return true;
-    }
+  for (const Deadline end = runtime_.Now() + lease_ / 3; runtime_.Now() < end;) {
+    VECTRON_RETURN_IF_ERROR(check());
+    runtime_.SleepFor(std::chrono::milliseconds(100));
+  }
+  VECTRON_ASSIGN_OR_RETURN(const auto remaining, ListConflicting());
+  if (!std::includes(others.begin(), others.end(), remaining.begin(), remaining.end())) return true;
+  for (const auto& [key, modified_at_ms] : remaining) {
+    StringSource empty("");
+    gc_markers_.push_back(fmt::format("{}{:016x}", kGcMarkerPrefix, runtime_.NewSeed()));
+    VECTRON_RETURN_IF_ERROR(store_.Put(gc_markers_.back(), 0, &empty));
+    VECTRON_RETURN_IF_ERROR(store_.Delete(key));
   }
   return false;
+}
+
+StatusOr<std::map<std::string, int64_t>> TargetLock::ListConflicting() {
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<ObjectInfo> objects, store_.List(kLocksPrefix));
+  std::map<std::string, int64_t> conflicting;
+  gc_markers_.clear();
+  bool is_listed = false;
+  for (const ObjectInfo& object : objects) {
+    if (object.key == key_) {
+      is_listed = true;
+      acquired_at_ms_ = object.modified_at_ms;
+    } else if (object.key.starts_with(kGcMarkerPrefix)) {
+      gc_markers_.push_back(object.key);
+    } else if (object.key.starts_with(LockPrefix(Mode::kExclusive)) ||
+               (mode_ == Mode::kExclusive && object.key.starts_with(LockPrefix(Mode::kShared)))) {
+      conflicting[object.key] = object.modified_at_ms;
+    }
+  }
+  if (is_listed) return conflicting;
+  return MakeError(Reason::kUnavailable,
+                   "the backup target's object listing omits the lock that was just written");
 }
 
 }  // namespace vectron::backup

@@ -1,8 +1,12 @@
 """Data and requests that the backup tests share."""
 
+import glob
 import json
 import random
+import re
 import subprocess
+
+import pytest
 
 from vectron_tools import vectron_process
 
@@ -89,3 +93,18 @@ def backup(server, *args):
 
 def backup_names(server, *args):
     return [each["name"] for each in backup(server, "list", *args)]
+
+
+def last_success(server):
+    metric = r"^vectron_backup_last_success_timestamp_seconds\S* (\S+)"
+    return [float(v) for v in re.findall(metric, server.http("GET", "/metrics")[1], re.MULTILINE)]
+
+
+def shifted_clock(days, shifts_files=False):
+    """Returns the environment of a process whose wall clock is wrong by `days`."""
+    libraries = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+    if not libraries:
+        pytest.skip("needs libfaketime")
+    env = {"LD_PRELOAD": libraries[0], "FAKETIME": f"{days:+}d"}
+    env |= {"FAKETIME_DONT_FAKE_MONOTONIC": "1"} | ({} if shifts_files else {"NO_FAKE_STAT": "1"})
+    return env if days else {}

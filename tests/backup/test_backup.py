@@ -14,6 +14,7 @@ from backup_helpers import (
     contents,
     exists,
     fill,
+    last_success,
     ok,
     run_backup,
     upsert,
@@ -274,11 +275,6 @@ def test_retention_applies_only_to_backups_with_the_same_label(server):
         backup(server, "create", name, "--label=nightly", "--keep=2")
     assert "needs a label" in run_backup(server, "create", "--keep=1").stderr
     assert backup_names(server) == ["manual", "b", "c"]
-
-
-def last_success(server):
-    metric = r"^vectron_backup_last_success_timestamp_seconds\S* (\S+)"
-    return [float(v) for v in re.findall(metric, server.http("GET", "/metrics")[1], re.MULTILINE)]
 
 
 def test_the_schedule_of_a_replacement_cluster_keeps_the_last_copy(make_server, tmp_path):

@@ -69,10 +69,13 @@ tests:
       - {series: 'vectron_backup_last_success_timestamp_seconds{job="vectron",namespace="old"}', values: 0x360}
       - {series: 'vectron_backup_last_success_timestamp_seconds{job="vectron",namespace="new",target="a"}', values: 0x360}
       - {series: 'vectron_backup_last_success_timestamp_seconds{job="vectron",namespace="new",target="b"}', values: 86400x360}
+      - {series: 'vectron_backup_last_success_timestamp_seconds{job="vectron",namespace="new",target="c"}', values: 31536000x360}
+      - {series: 'vectron_backup_last_success_timestamp_seconds{job="vectron",namespace="future"}', values: 31536000x360}
       - {series: 'vectron_backup_jobs_total{job="vectron",namespace="new",kind="verify",result="failed"}', values: 0x355 1x4}
     promql_expr_test:
       - expr: count by (alertname, namespace) (ALERTS{alertstate="firing",alertname=~"VectronBackup.*"})
         eval_time: 30h
         exp_samples:
           - {labels: '{alertname="VectronBackupTooOld",namespace="old"}', value: 1}
+          - {labels: '{alertname="VectronBackupTooOld",namespace="future"}', value: 1}
           - {labels: '{alertname="VectronBackupFailed",namespace="new"}', value: 1}

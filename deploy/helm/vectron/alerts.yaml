@@ -136,10 +136,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot use its changed {{ $labels.certificate }} certificate files."
           runbook: docs/operations/runbooks/17-certificate-expiry.md
-      # 26 hours suit a daily schedule. The chart replaces them with backup.maxAgeHours.
+      # 26 hours suit a daily schedule. The chart replaces them with backup.maxAgeHours. A time in
+      # the future comes from a wrong clock, and says nothing about the backup's age.
       - alert: VectronBackupTooOld
         expr: |
-          time() - max by (namespace, job) (vectron_backup_last_success_timestamp_seconds{job="vectron"})
+          min by (namespace, job) (abs(time() - vectron_backup_last_success_timestamp_seconds{job="vectron"}))
           > 26 * 3600
         for: 1h
         labels: {severity: warning}
