@@ -38,8 +38,11 @@ struct CreateOptions {
 
 struct RestoreOptions {
   BackupRef backup;
-  std::string collection;  // The name in the backup. Empty means all collections.
-  std::string new_name;    // Empty keeps the name. If set, exactly one collection must be restored.
+  // A name or an alias in the backup, or else a present alias. Empty means all collections.
+  std::string collection;
+  // Empty keeps the name. If set, exactly one collection must be restored. Either name stands for
+  // the present collection whose alias it is, if there is one.
+  std::string new_name;
   // 0 keeps the backup's shard count. A different count rewrites and reindexes all points.
   uint32_t shard_count = 0;
   // 0 keeps the backup's replication factor, capped at the number of workers.
@@ -98,6 +101,7 @@ struct BackupInfo {
     std::string name;
     uint64_t point_count = 0;
     uint32_t shard_count = 0;
+    std::vector<std::string> aliases;
   };
   std::vector<Collection> collections;
   std::string cluster_id;

@@ -194,6 +194,7 @@ StatusOr<BackupInfo> Repository::Describe(const std::string& name) {
     BackupInfo::Collection& summary = info.collections.emplace_back();
     summary.name = collection.settings.config.name;
     summary.shard_count = static_cast<uint32_t>(collection.shards.size());
+    summary.aliases = collection.aliases;
     summary.point_count = collection.point_count();
   }
   return info;

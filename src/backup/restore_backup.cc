@@ -1,11 +1,13 @@
 #include "backup/restore_backup.h"
 
+#include <absl/algorithm/container.h>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
 #include <algorithm>
 #include <chrono>
 #include <memory>
+#include <set>
 #include <span>
 #include <utility>
 #include <vector>
@@ -50,6 +52,34 @@ Status CheckSameVectors(const CollectionConfig& restored, const CollectionConfig
                   existing.name));
 }
 
+// Returns the name of the collection that has the alias `name`, or else `name`.
+std::string ResolveAlias(const std::string& name, const cluster::ClusterMap& map) {
+  for (const auto& [owner, info] : map.collections) {
+    if (absl::c_linear_search(info.aliases, name)) return owner;
+  }
+  return name;
+}
+
+// Returns the name in the backup that RestoreOptions::collection selects. An alias may have moved
+// since the backup, and then selects the data that it stood for at that time.
+std::string ResolveSourceName(const std::string& name, const Manifest& manifest,
+                              const cluster::ClusterMap& map) {
+  for (const CollectionBackup& source : manifest.collections) {
+    const std::string& owner = source.settings.config.name;
+    if (owner == name || absl::c_linear_search(source.aliases, name)) return owner;
+  }
+  return ResolveAlias(name, map);
+}
+
+// Returns the name to restore `source` under. The name in the request leads to it afterwards.
+std::string ResolveDestinationName(const CollectionBackup& source, const RestoreOptions& options,
+                                   const cluster::ClusterMap& map) {
+  if (!options.new_name.empty()) return ResolveAlias(options.new_name, map);
+  std::string present = ResolveAlias(options.collection, map);
+  if (map.collections.contains(present)) return present;
+  return ResolveAlias(source.settings.config.name, map);
+}
+
 StatusOr<RestorePlan> PlanRestore(const CollectionBackup& source, const RestoreOptions& options,
                                   const cluster::ClusterMap& map) {
   const auto is_worker = [](const cluster::NodeInfo& node) {
@@ -58,7 +88,7 @@ StatusOr<RestorePlan> PlanRestore(const CollectionBackup& source, const RestoreO
   const auto worker_count =
       std::max<uint32_t>(1, std::count_if(map.nodes.begin(), map.nodes.end(), is_worker));
   CollectionConfig config = source.settings.config;
-  if (!options.new_name.empty()) config.name = options.new_name;
+  config.name = ResolveDestinationName(source, options, map);
   if (options.shard_count != 0) config.shard_count = options.shard_count;
   if (options.replication_factor != 0) config.is_replication_provisional = false;
   config.replication_factor = options.replication_factor != 0
@@ -236,7 +266,7 @@ void WarnAboutDifferences(const RestorePlan& plan, const RestoreOptions& options
   if (!map.ok() || !(*map)->collections.contains(name)) return;
   const std::vector<std::string>& aliases = (*map)->collections.at(name).aliases;
   for (const std::string& alias : plan.source->aliases) {
-    if (std::binary_search(aliases.begin(), aliases.end(), alias)) continue;
+    if (alias == name || std::binary_search(aliases.begin(), aliases.end(), alias)) continue;
     job->Warn(fmt::format("alias '{}' is in use, so it was not restored for '{}'", alias, name));
   }
 }
@@ -318,10 +348,18 @@ Status RestoreBackup(const RestoreOptions& options, const ClusterAccess& cluster
                     options.backup.name, manifest.collections.size()));
   }
   VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster.ReadMap(job));
+  const std::string selected = ResolveSourceName(options.collection, manifest, *map);
+  std::set<std::string> destinations;
   std::vector<RestorePlan> plans;
   for (const CollectionBackup& source : manifest.collections) {
-    if (!options.collection.empty() && options.collection != source.settings.config.name) continue;
+    if (!selected.empty() && selected != source.settings.config.name) continue;
     VECTRON_ASSIGN_OR_RETURN(plans.emplace_back(), PlanRestore(source, options, *map));
+    if (const std::string& name = plans.back().config.name; !destinations.insert(name).second) {
+      return InvalidArgument(
+          fmt::format("two collections of the backup would replace '{}', because the name of one "
+                      "is now an alias: restore them one at a time",
+                      name));
+    }
     PauseIfStampsAreWrong(manifest, cluster, &plans.back());
     job->Update([&](JobInfo& info) {
       info.total_shard_count += static_cast<uint32_t>(source.shards.size());

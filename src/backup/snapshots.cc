@@ -1,5 +1,6 @@
 #include "backup/snapshots.h"
 
+#include <absl/algorithm/container.h>
 #include <absl/time/time.h>
 #include <fmt/format.h>
 
@@ -10,9 +11,11 @@
 namespace vectron::backup {
 namespace {
 
-bool IsSnapshotOf(const BackupInfo& info, const std::string& collection) {
-  return info.label == kSnapshotLabel && info.collections.size() == 1 &&
-         info.collections[0].name == collection;
+bool IsSnapshotOf(const BackupInfo& info, const SnapshotOwner& owner) {
+  if (info.label != kSnapshotLabel || info.collections.size() != 1) return false;
+  const BackupInfo::Collection& collection = info.collections[0];
+  return collection.name == owner.resolved_name || collection.name == owner.requested_name ||
+         absl::c_linear_search(collection.aliases, owner.requested_name);
 }
 
 }  // namespace
@@ -41,7 +44,7 @@ StatusOr<SnapshotInfo> DescribeSnapshot(BackupService* backups, const BackupRef&
 }
 
 StatusOr<std::vector<SnapshotInfo>> ListSnapshots(BackupService* backups,
-                                                  const std::string& collection) {
+                                                  const SnapshotOwner& collection) {
   VECTRON_ASSIGN_OR_RETURN(const std::vector<BackupInfo> infos, backups->List(kDefaultTarget));
   std::vector<SnapshotInfo> snapshots;
   for (const BackupInfo& info : infos) {
@@ -56,12 +59,12 @@ StatusOr<std::vector<SnapshotInfo>> ListSnapshots(BackupService* backups,
 }
 
 Status CheckSnapshotBelongsToCollection(BackupService* backups, const std::string& name,
-                                        const std::string& collection) {
+                                        const SnapshotOwner& collection) {
   VECTRON_ASSIGN_OR_RETURN(const BackupInfo info, backups->Describe(SnapshotRef(name)));
   VECTRON_RETURN_IF_ERROR(info.error);
   if (IsSnapshotOf(info, collection)) return OkStatus();
-  return MakeError(Reason::kBackupNotFound,
-                   fmt::format("collection '{}' has no snapshot '{}'", collection, name));
+  return MakeError(Reason::kBackupNotFound, fmt::format("collection '{}' has no snapshot '{}'",
+                                                        collection.requested_name, name));
 }
 
 }  // namespace vectron::backup

@@ -25,6 +25,13 @@ struct SnapshotInfo {
   std::string checksum;     // The SHA-256 of that file, in hex. Empty if it was not recorded.
 };
 
+// The collection that a request names. Its snapshots are those of the collection that has this name
+// or alias now, and those of the collections that had it when their snapshots were made.
+struct SnapshotOwner {
+  std::string requested_name;
+  std::string resolved_name;  // Differs if `requested_name` is an alias.
+};
+
 BackupRef SnapshotRef(std::string name);
 // Returns a reference with a unique name of the form "<UTC time>-<random number>.<suffix>".
 BackupRef NewSnapshotRef(Runtime* runtime, std::string_view suffix);
@@ -33,12 +40,12 @@ BackupRef NewSnapshotRef(Runtime* runtime, std::string_view suffix);
 StatusOr<JobInfo> CreateSnapshot(BackupService* backups, std::string collection, Runtime* runtime,
                                  Callback<JobInfo> done);
 
-// The next three functions do blocking I/O. `collection` must not be an alias.
+// The next three functions do blocking I/O.
 StatusOr<SnapshotInfo> DescribeSnapshot(BackupService* backups, const BackupRef& ref);
 StatusOr<std::vector<SnapshotInfo>> ListSnapshots(BackupService* backups,
-                                                  const std::string& collection);
+                                                  const SnapshotOwner& collection);
 // Returns BACKUP_NOT_FOUND unless `name` is a snapshot of `collection`.
 Status CheckSnapshotBelongsToCollection(BackupService* backups, const std::string& name,
-                                        const std::string& collection);
+                                        const SnapshotOwner& collection);
 
 }  // namespace vectron::backup

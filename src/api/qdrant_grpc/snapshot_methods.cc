@@ -43,7 +43,7 @@ void RunBlocking(AnyRpc rpc, std::function<Status()> task) {
 // collection can still have snapshots.
 template <typename AnyRpc>
 Status RunForCollection(AnyRpc rpc, Deadline deadline,
-                        std::function<Status(const std::string& collection)> task) {
+                        std::function<Status(const backup::SnapshotOwner& collection)> task) {
   VECTRON_RETURN_IF_ERROR(rpc.session()->RequireGlobalAccess(Access::kManage));
   rpc.session()->FindCollection(
       rpc.request().collection_name(), {.deadline = deadline},
@@ -51,8 +51,9 @@ Status RunForCollection(AnyRpc rpc, Deadline deadline,
         if (!info.ok() && ReasonOf(info.status()) != Reason::kCollectionNotFound) {
           return rpc.Finish(info.status());
         }
-        const std::string name = info.ok() ? info->config.name : rpc.request().collection_name();
-        RunBlocking(rpc, [task, name] { return task(name); });
+        const std::string& name = rpc.request().collection_name();
+        const backup::SnapshotOwner owner{name, info.ok() ? info->config.name : name};
+        RunBlocking(rpc, [task, owner] { return task(owner); });
       });
   return OkStatus();
 }
@@ -89,28 +90,32 @@ Status CreateSnapshot(Rpc<pb::CreateSnapshotRequest, pb::CreateSnapshotResponse>
 
 Status ListSnapshots(Rpc<pb::ListSnapshotsRequest, pb::ListSnapshotsResponse> rpc,
                      const gateway::RequestOptions& options) {
-  return RunForCollection(rpc, options.deadline, [rpc](const std::string& collection) -> Status {
-    VECTRON_ASSIGN_OR_RETURN(const auto infos,
-                             backup::ListSnapshots(rpc.context().backups, collection));
-    for (const backup::SnapshotInfo& info : infos) {
-      FillSnapshot(info, rpc.response()->add_snapshot_descriptions());
-    }
-    rpc.Finish(OkStatus());
-    return OkStatus();
-  });
+  return RunForCollection(
+      rpc, options.deadline, [rpc](const backup::SnapshotOwner& collection) -> Status {
+        VECTRON_ASSIGN_OR_RETURN(const auto infos,
+                                 backup::ListSnapshots(rpc.context().backups, collection));
+        for (const backup::SnapshotInfo& info : infos) {
+          FillSnapshot(info, rpc.response()->add_snapshot_descriptions());
+        }
+        rpc.Finish(OkStatus());
+        return OkStatus();
+      });
 }
 
 Status DeleteSnapshot(Rpc<pb::DeleteSnapshotRequest, pb::DeleteSnapshotResponse> rpc,
                       const gateway::RequestOptions& options) {
-  return RunForCollection(rpc, options.deadline, [rpc](const std::string& collection) -> Status {
-    backup::BackupService* const backups = rpc.context().backups;
-    const std::string& name = rpc.request().snapshot_name();
-    VECTRON_RETURN_IF_ERROR(backup::CheckSnapshotBelongsToCollection(backups, name, collection));
-    const auto start = [&](Callback<backup::JobInfo> done) {
-      return backups->Delete(backup::SnapshotRef(name), std::move(done));
-    };
-    return RunJob(rpc, start, [rpc](const backup::JobInfo& /*job*/) { rpc.Finish(OkStatus()); });
-  });
+  return RunForCollection(
+      rpc, options.deadline, [rpc](const backup::SnapshotOwner& collection) -> Status {
+        backup::BackupService* const backups = rpc.context().backups;
+        const std::string& name = rpc.request().snapshot_name();
+        VECTRON_RETURN_IF_ERROR(
+            backup::CheckSnapshotBelongsToCollection(backups, name, collection));
+        const auto start = [&](Callback<backup::JobInfo> done) {
+          return backups->Delete(backup::SnapshotRef(name), std::move(done));
+        };
+        return RunJob(rpc, start,
+                      [rpc](const backup::JobInfo& /*job*/) { rpc.Finish(OkStatus()); });
+      });
 }
 
 }  // namespace

@@ -27,13 +27,14 @@ namespace {
 // Runs `task` on `pool` with the collection name from the URL path, after resolving an alias. An
 // unknown name is passed unchanged, because snapshots outlive their collection.
 void RunForCollection(const RestContext& context, const CallPtr& call, ThreadPool* pool,
-                      std::function<Status(const std::string& collection)> task) {
+                      std::function<Status(const backup::SnapshotOwner& collection)> task) {
   const auto next = [call, pool, task = std::move(task)](StatusOr<cluster::CollectionInfo> info) {
     if (!info.ok() && ReasonOf(info.status()) != Reason::kCollectionNotFound) {
       return call->SendError(info.status());
     }
-    const std::string name = info.ok() ? info->config.name : call->param(0);
-    RunBlocking(pool, call, [task, name] { return task(name); });
+    const backup::SnapshotOwner owner{call->param(0),
+                                      info.ok() ? info->config.name : call->param(0)};
+    RunBlocking(pool, call, [task, owner] { return task(owner); });
   };
   call->session()->FindCollection(call->param(0),
                                   {.deadline = DeadlineOf(*call, context.default_timeout)},
@@ -160,7 +161,7 @@ void CreateSnapshot(const RestContext& context, const CallPtr& call, const Backu
 }
 
 void ListSnapshots(const RestContext& context, const CallPtr& call, const BackupParams&) {
-  const auto list = [&context, call](const std::string& collection) -> Status {
+  const auto list = [&context, call](const backup::SnapshotOwner& collection) -> Status {
     VECTRON_ASSIGN_OR_RETURN(const auto infos, backup::ListSnapshots(context.backups, collection));
     std::string out;
     JsonWriter json(&out);
@@ -174,7 +175,7 @@ void ListSnapshots(const RestContext& context, const CallPtr& call, const Backup
 }
 
 void DeleteSnapshot(const RestContext& context, const CallPtr& call, const BackupParams& params) {
-  const auto remove = [&context, call, params](const std::string& collection) -> Status {
+  const auto remove = [&context, call, params](const backup::SnapshotOwner& collection) -> Status {
     VECTRON_RETURN_IF_ERROR(
         backup::CheckSnapshotBelongsToCollection(context.backups, call->param(1), collection));
     const auto start = [&](Callback<backup::JobInfo> done) {
@@ -187,7 +188,7 @@ void DeleteSnapshot(const RestContext& context, const CallPtr& call, const Backu
 }
 
 void DownloadSnapshot(const RestContext& context, const CallPtr& call, const BackupParams&) {
-  const auto download = [&context, call](const std::string& collection) -> Status {
+  const auto download = [&context, call](const backup::SnapshotOwner& collection) -> Status {
     const std::string& name = call->param(1);
     VECTRON_RETURN_IF_ERROR(
         backup::CheckSnapshotBelongsToCollection(context.backups, name, collection));

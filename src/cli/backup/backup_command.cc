@@ -299,7 +299,7 @@ void AddBackupCommand(CLI::App* app, int* exit_code) {
   CLI::App* create = commands.AddJob("create", "Create a backup", CreateBackup);
   create
       ->add_option("--collection", arguments.collections,
-                   "collection to back up; may be repeated; the default is all")
+                   "collection or alias to back up; may be repeated; the default is all")
       ->allow_extra_args(false);
   create->add_option("--label", arguments.label,
                      "label of the backup; --keep counts only backups with the same label");
@@ -312,7 +312,8 @@ void AddBackupCommand(CLI::App* app, int* exit_code) {
   commands.AddJob("verify", "Read a backup and check every checksum", VerifyBackup);
 
   CLI::App* restore = commands.AddJob("restore", "Restore collections", RestoreBackup);
-  restore->add_option("--collection", arguments.collection, "restore only this collection");
+  restore->add_option("--collection", arguments.collection,
+                      "restore only this collection or alias");
   restore->add_option("--as", arguments.new_name, "a new name for the collection");
   restore
       ->add_option("--shards", arguments.shard_count,
