@@ -33,7 +33,7 @@ else()
 endif()
 
 # Libraries without a CMake package. Each becomes the target vectron_<name>.
-foreach(name archive curl pugixml jwt lz4 nghttp2 stemmer xxhash)
+foreach(name archive curl pugixml jwt lz4 nghttp2 sodium stemmer xxhash)
   string(TOUPPER ${name}_LIBRARY library)
   find_library(${library} ${name} REQUIRED)
   vectron_archive_of("${${library}}" path)

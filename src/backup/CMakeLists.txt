@@ -7,8 +7,10 @@ vectron_library(vectron_backup
     cluster_access.cc
     create_backup.cc
     directory_store.cc
+    encrypted_store.cc
     job.cc
     job_queue.cc
+    key_ring.cc
     manifest.cc
     object_store.cc
     repository.cc
@@ -20,12 +22,13 @@ vectron_library(vectron_backup
     streams.cc
     target_lock.cc
   DEPS vectron_model
-  PRIVATE_DEPS vectron_archive vectron_net_http vectron_pugixml
+  PRIVATE_DEPS vectron_archive vectron_net_http vectron_pugixml vectron_sodium
                vectron_catalog_proto vectron_cluster vectron_proto_internal
                vectron_shard vectron_storage)
 
 vectron_test(backup_test
   SOURCES
+    encrypted_store_test.cc
     manifest_test.cc
     repository_test.cc
   DEPS vectron_backup)

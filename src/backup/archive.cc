@@ -162,10 +162,11 @@ class TarReader final : public ByteSource {
 };
 
 // Encodes the manifest without archive_sha256, because an archive cannot contain its own hash,
-// and without the sequence number, which has a meaning only in one target.
+// and without the fields that have a meaning only in one target.
 std::string EncodeTarManifest(Manifest manifest) {
   manifest.archive_sha256.clear();
   manifest.sequence = 0;
+  manifest.key_id.clear();
   return EncodeManifest(manifest);
 }
 

@@ -122,11 +122,7 @@ StatusOr<std::optional<int64_t>> FindBackedUpUntilMs(const cluster::ClusterMap& 
            info.cluster_id != cluster.cluster_id;
   });
   if (backups.empty()) return std::optional<int64_t>();
-  VECTRON_ASSIGN_OR_RETURN(const auto files, repository->ListUsableFiles());
-  const auto is_usable = [&](const BackupFile& file) {
-    const auto found = files.find(file.sha256);
-    return found != files.end() && found->second == file.size_bytes;
-  };
+  VECTRON_ASSIGN_OR_RETURN(const auto is_usable, repository->ListUsableFiles());
   int64_t highest_ms = 0;
   for (const BackupInfo& info : backups) highest_ms = std::max(highest_ms, info.created_at_ms);
   for (const auto& [name, info] : map.collections)
@@ -140,7 +136,7 @@ StatusOr<std::optional<int64_t>> FindBackedUpUntilMs(const cluster::ClusterMap& 
     VECTRON_RETURN_IF_ERROR(manifest.status());
     for (const CollectionBackup& collection : manifest->collections) {
       const std::vector<BackupFile> needed = collection.NeededFiles();
-      if (manifest->has_points() && std::all_of(needed.begin(), needed.end(), is_usable))
+      if (manifest->has_points() && std::all_of(needed.begin(), needed.end(), std::cref(is_usable)))
         newest_ms[collection.id] = info.created_at_ms;
     }
   }

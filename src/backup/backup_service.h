@@ -94,6 +94,7 @@ struct BackupInfo {
   Status error;  // Why the manifest is unreadable. If not OK, the fields below are empty.
   int64_t created_at_ms = 0;
   uint64_t sequence = 0;  // See Manifest::sequence.
+  std::string key_id;     // Empty unless the backup is encrypted.
   std::string label;
   // Total size of the backup's distinct files, including those shared with other backups.
   uint64_t size_bytes = 0;

@@ -118,6 +118,9 @@ StatusOr<Manifest> DecodeManifestPayload(std::string_view payload) {
   Manifest manifest{in.created_at_ms(), in.label(), {}, in.archive_sha256(), in.cluster_id()};
   manifest.clock_corrected_at_ms = in.clock_corrected_at_ms();
   manifest.sequence = in.sequence();
+  manifest.key_id = in.key_id();
+  if (!manifest.key_id.empty() && !IsPortableFileName(manifest.key_id))
+    return InvalidArgument("the key id is malformed");
   if (!manifest.archive_sha256.empty() && !IsSha256Hex(manifest.archive_sha256)) {
     return InvalidArgument("the archive's hash is malformed");
   }
@@ -192,6 +195,7 @@ std::string EncodeManifest(const Manifest& manifest) {
   out.set_cluster_id(manifest.cluster_id);
   out.set_clock_corrected_at_ms(manifest.clock_corrected_at_ms);
   out.set_sequence(manifest.sequence);
+  out.set_key_id(manifest.key_id);
   for (const std::string& name : manifest.missing_collections) out.add_missing_collections(name);
   for (const ApiKey& key : manifest.api_keys) ToProto(key, out.add_api_keys());
   for (const CollectionBackup& collection : manifest.collections) {

@@ -63,6 +63,8 @@ struct Manifest {
   // Orders the backups of a target without a clock: it exceeds that of every backup that existed
   // when this one began. Set by Repository::Writer::Commit. Releases up to 2.0 left it at 0.
   uint64_t sequence = 0;
+  // The EncryptionKey::id with which the backup is stored, or empty. Also set by Commit.
+  std::string key_id = {};
 
   bool has_points() const;
   // Whether the backup has points, and all the collections that it should have.

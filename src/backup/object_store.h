@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "backup/key_ring.h"
 #include "base/error.h"
 #include "base/runtime.h"
 
@@ -38,6 +39,8 @@ class ObjectStore {
  public:
   virtual ~ObjectStore() = default;
 
+  // The keys with which the contents of objects are encrypted. Empty if they are not.
+  virtual std::span<const EncryptionKey> keys() const { return {}; }
   // Prepares the first Put. Returns a warning for the operator if that meant creating a store that
   // should have existed, and "" otherwise.
   virtual StatusOr<std::string> CreateIfMissing() { return std::string(); }
@@ -57,8 +60,9 @@ class ObjectStore {
 };
 
 // Opens the store at `url`, which is "/absolute/path", "file:///absolute/path" or an S3 URL (see
-// OpenS3Store). Does not access the store. Returns INVALID_ARGUMENT for a malformed URL. See
-// DirectoryStoreOptions for `record_path`.
+// OpenS3Store). With the query parameter key_file=PATH, the store is encrypted with the keys in
+// that file. Does not access the store. Returns INVALID_ARGUMENT for a malformed URL or an unusable
+// key file. See DirectoryStoreOptions for `record_path`.
 StatusOr<std::unique_ptr<ObjectStore>> OpenObjectStore(Runtime* runtime, std::string_view url,
                                                        const std::string& record_path);
 // Returns the error that OpenObjectStore would return.

@@ -9,6 +9,7 @@
 #include <tuple>
 #include <utility>
 
+#include "backup/encrypted_store.h"
 #include "backup/streams.h"
 #include "base/logging.h"
 #include "base/sha256.h"
@@ -19,6 +20,8 @@ namespace {
 constexpr char kManifestsPrefix[] = "manifests/";
 constexpr char kFilesPrefix[] = "files/";
 constexpr char kDamagedPrefix[] = "damaged/";
+
+constexpr std::string_view kNoKeyError = "it is encrypted, but the target's URL has no key_file";
 
 constexpr std::chrono::milliseconds kLockRetryDelay{250};
 constexpr std::chrono::minutes kLockWaitMax{15};
@@ -33,26 +36,27 @@ bool IsUnreadable(const Status& status) {
 // Verifies a stored file while reading it.
 class Repository::FileReader final : public ByteSource {
  public:
-  FileReader(Repository* repository, const BackupFile& file, std::unique_ptr<ByteSource> object)
+  FileReader(Repository* repository, const BackupFile& file, std::string name,
+             std::unique_ptr<ByteSource> object)
       : repository_(*repository),
-        sha256_(file.sha256),
+        name_(std::move(name)),
         object_(std::move(object)),
         verified_(file, object_.get()) {}
 
   StatusOr<size_t> Read(std::span<char> buffer) override {
     const StatusOr<size_t> count = verified_.Read(buffer);
     if (count.ok()) return *count;
-    if (ReasonOf(count.status()) == Reason::kCorruption) {
-      StringSource empty("");
-      // The target may be read-only. The caller reports the damage in any case.
-      repository_.store_->Put(kDamagedPrefix + sha256_, 0, &empty).IgnoreError();
-    }
-    return repository_.AnnotateWithTarget(count.status());
+    if (!IsUnreadable(count.status())) return repository_.AnnotateWithTarget(count.status());
+    StringSource empty("");
+    // The target may be read-only. The caller reports the damage in any case.
+    repository_.store_->Put(kDamagedPrefix + name_, 0, &empty).IgnoreError();
+    // The file's name comes from a known key, so an unknown key in its contents is damage too.
+    return repository_.AnnotateWithTarget(Corruption(std::string(count.status().message())));
   }
 
  private:
   Repository& repository_;
-  const std::string sha256_;
+  const std::string name_;
   const std::unique_ptr<ByteSource> object_;
   VerifyingSource verified_;
 };
@@ -67,14 +71,14 @@ Repository::Writer::~Writer() {
 
 StatusOr<bool> Repository::Writer::HasIntact(const BackupFile& file,
                                              const CancellationCheck& check) {
-  const auto stored = stored_.find(file.sha256);
+  const std::string name = repository_.FileName(file);
+  const auto stored = stored_.find(name);
   if (stored == stored_.end()) return false;
-  if (stored->second.size_bytes == file.size_bytes && verified_at_.contains(file.sha256))
-    return true;
+  if (stored->second.size_bytes == file.size_bytes && verified_at_.contains(name)) return true;
   const Status verified = repository_.VerifyFile(file, check);
   VECTRON_RETURN_IF_ERROR(check());
   if (verified.ok()) {
-    verified_at_[file.sha256] = repository_.runtime_.Now();
+    verified_at_[name] = repository_.runtime_.Now();
   } else {
     warnings_.push_back(fmt::format("{}; uploading it again", std::string(verified.message())));
   }
@@ -90,23 +94,26 @@ Status Repository::Writer::Add(const BackupFile& file, ByteSource* source) {
   if (file.size_bytes == 0) VECTRON_RETURN_IF_ERROR(ReadAll(&verified, 0).status());
   has_uncommitted_files_ = true;
   ObjectStore& store = *repository_.store_;
+  const std::string name = repository_.FileName(file);
   VECTRON_RETURN_IF_ERROR(
-      Annotate(store.Put(kFilesPrefix + file.sha256, file.size_bytes, &verified),
+      Annotate(store.Put(kFilesPrefix + name, file.size_bytes, &verified),
                fmt::format("copying {} to backup target '{}'", file.path, repository_.target_)));
-  stored_[file.sha256].size_bytes = file.size_bytes;
-  verified_at_[file.sha256] = repository_.runtime_.Now();
+  stored_[name].size_bytes = file.size_bytes;
+  verified_at_[name] = repository_.runtime_.Now();
   return OkStatus();
 }
 
 Status Repository::Writer::Commit(Manifest manifest) {
   manifest.sequence = sequence_;
+  const std::span<const EncryptionKey> keys = repository_.store_->keys();
+  manifest.key_id = keys.empty() ? "" : keys.front().id;
   // List the files again, in case a garbage collection deleted some. If the store's clock jumped or
   // this machine was suspended, the lock can look expired to others but valid to this process.
   VECTRON_ASSIGN_OR_RETURN(stored_, repository_.ListObjects(kFilesPrefix));
   for (const BackupFile& file : DistinctFiles(manifest)) {
-    const auto stored = stored_.find(file.sha256);
+    const auto stored = stored_.find(repository_.FileName(file));
     if (stored != stored_.end() && stored->second.size_bytes == file.size_bytes &&
-        verified_at_.contains(file.sha256)) {
+        verified_at_.contains(stored->first)) {
       continue;
     }
     return Corruption(fmt::format("the backup is missing file {} ({})", file.sha256, file.path));
@@ -129,6 +136,20 @@ Status Repository::Writer::Commit(Manifest manifest) {
   }
   has_uncommitted_files_ = false;
   RecordVerifications();
+  return OkStatus();
+}
+
+Status Repository::Writer::CheckKeys(const std::vector<BackupInfo>& backups) {
+  for (const BackupInfo& info : backups) {
+    if (std::string(info.error.message()).ends_with(kNoKeyError)) {
+      return Annotate(info.error, "refusing to add a backup without encryption");
+    }
+  }
+  if (repository_.store_->keys().empty()) return OkStatus();
+  // Either the key file is not the intended one, or someone has tampered with the target.
+  const auto unreadable = std::find_if(backups.begin(), backups.end(),
+                                       [](const BackupInfo& info) { return !info.error.ok(); });
+  if (unreadable != backups.end()) warnings_.emplace_back(unreadable->error.message());
   return OkStatus();
 }
 
@@ -185,6 +206,7 @@ StatusOr<BackupInfo> Repository::Describe(const std::string& name) {
   info.backup = {target_, name};
   info.created_at_ms = manifest.created_at_ms;
   info.sequence = manifest.sequence;
+  info.key_id = manifest.key_id;
   info.label = manifest.label;
   info.cluster_id = manifest.cluster_id;
   info.missing_collections = manifest.missing_collections;
@@ -207,17 +229,20 @@ StatusOr<Manifest> Repository::ReadManifest(const std::string& name) {
   const StatusOr<std::string> bytes = ReadAll(object->get(), kManifestBytesMax);
   StatusOr<Manifest> manifest = bytes.ok() ? DecodeManifest(*bytes) : bytes.status();
   if (manifest.ok()) return manifest;
+  if (bytes.ok() && bytes->starts_with(kEncryptedObjectMagic))
+    manifest = MakeError(Reason::kIncompatibleFormat, std::string(kNoKeyError));
   return AnnotateWithTarget(Annotate(manifest.status(), fmt::format("backup '{}'", name)));
 }
 
 StatusOr<std::unique_ptr<ByteSource>> Repository::OpenFile(const BackupFile& file) {
-  StatusOr<std::unique_ptr<ByteSource>> object = store_->Get(kFilesPrefix + file.sha256);
-  if (ReasonOf(object.status()) == Reason::kBackupNotFound) {
-    return AnnotateWithTarget(
-        Corruption(fmt::format("file {} ({}) is missing", file.sha256, file.path)));
+  for (const std::string& name : FileNames(file)) {
+    StatusOr<std::unique_ptr<ByteSource>> object = store_->Get(kFilesPrefix + name);
+    if (ReasonOf(object.status()) == Reason::kBackupNotFound) continue;
+    if (!object.ok()) return AnnotateWithTarget(object.status());
+    return std::make_unique<FileReader>(this, file, name, *std::move(object));
   }
-  if (!object.ok()) return AnnotateWithTarget(object.status());
-  return std::make_unique<FileReader>(this, file, *std::move(object));
+  return AnnotateWithTarget(
+      Corruption(fmt::format("file {} ({}) is missing", FileName(file), file.path)));
 }
 
 Status Repository::VerifyFile(const BackupFile& file, const CancellationCheck& check) {
@@ -227,21 +252,25 @@ Status Repository::VerifyFile(const BackupFile& file, const CancellationCheck& c
 
 Status Repository::MarkIntact(const std::vector<BackupFile>& files) {
   VECTRON_ASSIGN_OR_RETURN(const auto damaged, ListObjects(kDamagedPrefix));
+  if (damaged.empty()) return OkStatus();
+  VECTRON_ASSIGN_OR_RETURN(const auto stored, ListObjects(kFilesPrefix));
   for (const BackupFile& file : files) {
-    if (!damaged.contains(file.sha256)) continue;
-    VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(store_->Delete(kDamagedPrefix + file.sha256)));
+    const std::string name = FindFile(file, stored);
+    if (!damaged.contains(name)) continue;
+    VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(store_->Delete(kDamagedPrefix + name)));
   }
   return OkStatus();
 }
 
-StatusOr<std::map<std::string, uint64_t>> Repository::ListUsableFiles() {
-  VECTRON_ASSIGN_OR_RETURN(const auto files, ListObjects(kFilesPrefix));
-  VECTRON_ASSIGN_OR_RETURN(const auto damaged, ListObjects(kDamagedPrefix));
-  std::map<std::string, uint64_t> sizes;
-  for (const auto& [hash, object] : files) {
-    if (!damaged.contains(hash)) sizes.emplace(hash, object.size_bytes);
-  }
-  return sizes;
+StatusOr<std::function<bool(const BackupFile&)>> Repository::ListUsableFiles() {
+  VECTRON_ASSIGN_OR_RETURN(auto files, ListObjects(kFilesPrefix));
+  VECTRON_ASSIGN_OR_RETURN(auto damaged, ListObjects(kDamagedPrefix));
+  return std::function<bool(const BackupFile&)>(
+      [this, files = std::move(files), damaged = std::move(damaged)](const BackupFile& file) {
+        const std::string name = FindFile(file, files);
+        return !name.empty() && !damaged.contains(name) &&
+               files.at(name).size_bytes == file.size_bytes;
+      });
 }
 
 StatusOr<std::unique_ptr<TargetLock>> Repository::LockShared(const CancellationCheck& check) {
@@ -267,6 +296,7 @@ StatusOr<std::unique_ptr<Repository::Writer>> Repository::BeginWrite(
   if (!warning->empty()) writer->warnings_.push_back(*warning);
   VECTRON_ASSIGN_OR_RETURN(const std::vector<BackupInfo> backups, List());
   if (!backups.empty()) writer->sequence_ = std::min(backups.back().sequence, UINT64_MAX - 1) + 1;
+  VECTRON_RETURN_IF_ERROR(writer->CheckKeys(backups));
   writer->ChooseStartTime();
   // No file is deleted while the lock is held, so the listing stays valid.
   VECTRON_ASSIGN_OR_RETURN(writer->stored_, ListObjects(kFilesPrefix));
@@ -323,7 +353,15 @@ Status Repository::DeleteUnusedFiles(const TargetLock& lock, const CancellationC
       return Annotate(manifest.status(), "unused files are kept until this backup is deleted");
     }
     if (!manifest.ok()) return manifest.status();
-    for (BackupFile& file : DistinctFiles(*manifest)) used.insert(std::move(file.sha256));
+    // Also keep the copies with earlier keys in the ring, which a read of this backup prefers.
+    const std::span<const EncryptionKey> keys = store_->keys();
+    for (const BackupFile& file : DistinctFiles(*manifest)) {
+      const std::vector<std::string> names = FileNames(file);
+      for (size_t i = 0; i < names.size(); ++i) {
+        used.insert(names[i]);
+        if (!keys.empty() && keys[i].id == manifest->key_id) break;
+      }
+    }
   }
   for (const char* prefix : {kFilesPrefix, kDamagedPrefix}) {
     VECTRON_ASSIGN_OR_RETURN(const auto files, ListObjects(prefix));
@@ -340,6 +378,25 @@ Status Repository::DeleteUnusedFiles(const TargetLock& lock, const CancellationC
     VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(store_->DeleteIncomplete(prefix)));
   }
   return OkStatus();
+}
+
+std::vector<std::string> Repository::FileNames(const BackupFile& file) const {
+  std::vector<std::string> names;
+  for (const EncryptionKey& key : store_->keys()) names.push_back(key.NameOf(file.sha256));
+  if (names.empty()) names.push_back(file.sha256);
+  return names;
+}
+
+std::string Repository::FileName(const BackupFile& file) const {
+  return store_->keys().empty() ? file.sha256 : store_->keys().front().NameOf(file.sha256);
+}
+
+std::string Repository::FindFile(const BackupFile& file,
+                                 const std::map<std::string, ObjectInfo>& stored) const {
+  for (const std::string& name : FileNames(file)) {
+    if (stored.contains(name)) return name;
+  }
+  return "";
 }
 
 Status Repository::CheckNameUnused(const std::string& name) {

@@ -26,6 +26,10 @@ namespace vectron::backup {
 //   damaged/<sha256>  Marks a file that failed its checksum, until it is found or made intact.
 //   locks/...         TargetLock objects, and markers for a pending garbage collection.
 //
+// In an encrypted store, EncryptionKey::NameOf takes the place of the hash. A backup's files are
+// stored with the key of its manifest, so backups with different keys share nothing. The manifest
+// is authenticated and has the hash of each file, so it vouches for the whole backup.
+//
 // Garbage collection holds the exclusive lock, so a shared lock protects the files that a job reads
 // or reuses. All methods block. Thread-safe.
 class Repository {
@@ -60,14 +64,15 @@ class Repository {
    private:
     friend class Repository;
     Writer(Repository* repository, std::string name, std::unique_ptr<TargetLock> lock);
+    Status CheckKeys(const std::vector<BackupInfo>& backups);
     void ChooseStartTime();
     void RecordVerifications();
 
     Repository& repository_;
     const std::string name_;
     const std::unique_ptr<TargetLock> lock_;
-    std::map<std::string, ObjectInfo> stored_;      // By hash.
-    std::map<std::string, TimePoint> verified_at_;  // Of the intact files, by hash.
+    std::map<std::string, ObjectInfo> stored_;      // By FileName.
+    std::map<std::string, TimePoint> verified_at_;  // Of the intact files, by FileName.
     std::vector<std::string> warnings_;
     uint64_t sequence_ = 1;
     int64_t started_at_ms_ = 0;
@@ -89,12 +94,14 @@ class Repository {
 
   // Records that these files are intact. Reading a damaged file records the opposite.
   Status MarkIntact(const std::vector<BackupFile>& files);
-  // Returns the hashes of the stored files that are not known to be damaged, with their sizes.
-  StatusOr<std::map<std::string, uint64_t>> ListUsableFiles();
+  // Returns a test for whether a file was stored and not known to be damaged at the time of the
+  // call. The repository must outlive it.
+  StatusOr<std::function<bool(const BackupFile&)>> ListUsableFiles();
 
   // Takes a shared lock, after waiting for a running garbage collection. Needs write access.
   StatusOr<std::unique_ptr<TargetLock>> LockShared(const CancellationCheck& check);
-  // Starts writing a backup under a shared lock. Returns BACKUP_EXISTS if the name is in use.
+  // Starts writing a backup under a shared lock. Returns BACKUP_EXISTS if the name is in use, and
+  // INCOMPATIBLE_FORMAT if the target has encrypted backups but this store has no key.
   StatusOr<std::unique_ptr<Writer>> BeginWrite(const std::string& name,
                                                const CancellationCheck& check);
 
@@ -116,6 +123,13 @@ class Repository {
     int64_t modified_at_ms = 0;  // Of the object that was intact then.
   };
 
+  // Returns the names that the file has with each key. A read uses the first one that exists.
+  std::vector<std::string> FileNames(const BackupFile& file) const;
+  // Returns the first of them, which a write uses.
+  std::string FileName(const BackupFile& file) const;
+  // Returns the name in `stored` that a read would use, or "" if there is none.
+  std::string FindFile(const BackupFile& file,
+                       const std::map<std::string, ObjectInfo>& stored) const;
   Status CheckNameUnused(const std::string& name);
   StatusOr<bool> Exists(const std::string& name);
   // Returns the objects under `prefix`, by the rest of their keys.
@@ -133,7 +147,7 @@ class Repository {
   // unreachable. CollectGarbage retries the write.
   std::atomic<bool> is_gc_marker_missing_{false};
   Mutex mutex_;
-  std::map<std::string, Verification> verifications_ ABSL_GUARDED_BY(mutex_);  // By hash.
+  std::map<std::string, Verification> verifications_ ABSL_GUARDED_BY(mutex_);  // By FileName.
 };
 
 }  // namespace vectron::backup

@@ -458,7 +458,8 @@ std::vector<Setting> RecoverySettings() {
   return {
       {.name = "backup-target",
        .value_name = "NAME=URL",
-       .help = "named location for backups, an absolute path or an s3:// URL; may be repeated; "
+       .help = "named location for backups, an absolute path or an s3:// URL; its parameter "
+               "key_file=PATH encrypts the backups; may be repeated; "
                "the target named 'default' is backups/ in --data-dir, unless it is redefined",
        .repeatable = true,
        .parse = ParseBackupTarget,

@@ -76,6 +76,17 @@ def test_backups_are_scheduled_and_only_servers_get_the_credentials():
     assert "--keep=7" in job["args"] and "envFrom" not in job
 
 
+@pytest.mark.parametrize("url, separator", [("s3://b", "?"), ("s3://b?region=r", "&")])
+def test_servers_get_the_backup_key(url, separator):
+    values = {"url": url, "existingSecret": "s3", "existingKeySecret": "key"}
+    pod = render(f"--set-json=backup={json.dumps(values)}")["StatefulSet"]["spec"]["template"]
+    [server] = pod["spec"]["containers"]
+    [path] = [each["mountPath"] for each in server["volumeMounts"] if each["name"] == "backup-key"]
+    assert f"--backup-target=default={url}{separator}key_file={path}/key" in server["args"]
+    volume = {"name": "backup-key", "secret": {"secretName": "key", "defaultMode": 0o440}}
+    assert volume in pod["spec"]["volumes"]
+
+
 @pytest.mark.parametrize(
     "protocol, terminated_by_proxy, port, backend",
     [("rest", False, 6333, "HTTPS"), ("rest", True, 6333, "HTTP"), ("grpc", False, 6334, "GRPCS")],

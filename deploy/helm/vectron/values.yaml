@@ -109,6 +109,7 @@ networkPolicy:
 backup:
   url: ""  # becomes the target `default`, e.g. s3://bucket/prefix?region=eu-west-1
   existingSecret: ""  # has the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+  existingKeySecret: ""  # encrypts the backups; its entry `key` is the key file
   schedule: ""  # for a CronJob, e.g. "0 2 * * *"
   keep: 7  # how many scheduled backups to retain; 0 retains all
   collections: []  # empty means all

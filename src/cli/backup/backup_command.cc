@@ -162,7 +162,7 @@ Status ListBackups(const BackupArguments& arguments) {
   BackupClient client(arguments.client);
   const std::string path = "/backups?target=" + net::PercentEncode(arguments.target);
   VECTRON_ASSIGN_OR_RETURN(const Json backups, client.Call("GET", path));
-  Table table({"NAME", "CREATED", "LABEL", "SIZE", "COLLECTIONS"});
+  Table table({"NAME", "CREATED", "LABEL", "SIZE", "KEY", "COLLECTIONS"});
   for (const Json backup : backups.get_array()) {
     std::vector<std::string> contents;
     for (const Json collection : backup["collections"]) {
@@ -180,7 +180,7 @@ Status ListBackups(const BackupArguments& arguments) {
     }
     table.Add({StringMember(backup, "name"), StringMember(backup, "created_at"),
                StringMember(backup, "label"), FormatSizeMember(backup, "size_bytes"),
-               fmt::format("{}", fmt::join(contents, ", "))});
+               StringMember(backup, "key_id"), fmt::format("{}", fmt::join(contents, ", "))});
   }
   fmt::print("{}", arguments.json ? simdjson::minify(backups) + "\n" : table.Render());
   return OkStatus();

@@ -4,6 +4,8 @@
 {{- $stateful := ne .component "gateway" -}}
 {{- $tls := include "vectron.tlsSecret" .root -}}
 {{- $nodeTls := include "vectron.secret" (dict "root" .root "kind" "nodeTls") -}}
+{{- $backupKey := .root.Values.backup.existingKeySecret -}}
+{{- if $backupKey }}{{ $_ := required "backup.existingKeySecret needs backup.url" .root.Values.backup.url }}{{ end -}}
 {{- $scheme := empty $tls | ternary "HTTP" "HTTPS" -}}
 metadata:
   labels: {{- include "vectron.selector" . | nindent 4 }}
@@ -72,7 +74,8 @@ spec:
         {{- end }}
         {{- end }}
         {{- with .root.Values.backup.url }}
-        - {{ print "--backup-target=default=" . | quote }}
+        {{- $key := print (contains "?" . | ternary "&" "?") "key_file=/etc/vectron/backup-key/key" }}
+        - {{ print "--backup-target=default=" . (empty $backupKey | ternary "" $key) | quote }}
         {{- end }}
         {{- range $flag, $value := mergeOverwrite (deepCopy .root.Values.settings) ($values.settings | default dict) }}
         {{- range kindIs "slice" $value | ternary $value (list $value) }}
@@ -123,11 +126,14 @@ spec:
         {{- if $nodeTls }}
         - {name: node-tls, mountPath: /etc/vectron/node-tls, readOnly: true}
         {{- end }}
+        {{- if $backupKey }}
+        - {name: backup-key, mountPath: /etc/vectron/backup-key, readOnly: true}
+        {{- end }}
         {{- with .root.Values.extraVolumeMounts }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
   volumes:
-    {{- range $name, $secret := dict "tls" $tls "node-tls" $nodeTls }}
+    {{- range $name, $secret := dict "tls" $tls "node-tls" $nodeTls "backup-key" $backupKey }}
     {{- if $secret }}
     # 288 is the file mode 0440 in decimal.
     - {name: {{ $name }}, secret: {secretName: {{ quote $secret }}, defaultMode: 288}}

@@ -141,6 +141,7 @@ std::string WriteBackupInfo(const backup::BackupInfo& info) {
   WriteBackupError(info.error, &json);
   if (info.error.ok()) json.Key("created_at").Value(FormatBackupTime(info.created_at_ms));
   json.Key("label").Value(info.label).Key("size_bytes").Value(info.size_bytes);
+  if (!info.key_id.empty()) json.Key("key_id").Value(info.key_id);
   json.Key("api_keys_count").Value(uint64_t{info.api_key_count});
   WriteBackupStrings("missing_collections", info.missing_collections, &json);
   json.Key("collections").Begin('[');
