@@ -91,7 +91,7 @@ build/minio/bin/minio:
 test-s3: $(if $(VECTRON_BINARY),,build) $(MINIO) ## test backups against MinIO, installed with micromamba unless MINIO=<file>
 	@scripts/install-deps example
 	@scripts/test-environment $(VENV)
-	@VECTRON_MINIO=$(abspath $(MINIO)) $(VENV)/bin/python -m pytest tests/backup/test_s3.py tests/security/test_drill.py
+	@VECTRON_MINIO=$(abspath $(MINIO)) $(VENV)/bin/python -m pytest tests/backup/test_s3.py tests/backup/test_aws_credentials.py tests/security/test_drill.py
 
 .PHONY: test-disk-faults
 test-disk-faults: $(if $(VECTRON_BINARY),,build) ## damage every kind of file in every way, on a leader, a follower and a single node

@@ -1,5 +1,6 @@
 """Runs MinIO for tests. The executable is $VECTRON_MINIO if set, otherwise `minio` on PATH."""
 
+import base64
 import contextlib
 import http.client
 import os
@@ -12,6 +13,7 @@ from vectron_tools.polling import wait_until
 PROGRAM = os.environ.get("VECTRON_MINIO") or shutil.which("minio")
 USER, PASSWORD = "backup-user", "correct/horse+battery"
 CREDENTIALS = {"AWS_ACCESS_KEY_ID": USER, "AWS_SECRET_ACCESS_KEY": PASSWORD}
+KMS_KEY = "backup-key"  # for the parameter kms_key
 
 
 def _is_ready(address):
@@ -33,6 +35,7 @@ def bucket(directory, host="127.0.0.1"):
     address = f"{host}:{local_cluster.free_ports(1)[0]}"
     env = {"MINIO_ROOT_USER": USER, "MINIO_ROOT_PASSWORD": PASSWORD, "HOME": str(directory)}
     env |= {"MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_CI_CD": "1"}
+    env["MINIO_KMS_SECRET_KEY"] = f"{KMS_KEY}:{base64.b64encode(os.urandom(32)).decode()}"
     command = [PROGRAM, "server", "--quiet", "--address", address, directory / "data"]
     process = subprocess.Popen(command, env=os.environ | env)
     try:

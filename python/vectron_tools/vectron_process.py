@@ -24,9 +24,16 @@ class ServerFailed(Exception):
 
 
 def environment(extra=None):
-    """Returns this process's environment without the server's settings, plus `extra`."""
-    kept = {k for k in os.environ if not k.startswith("VECTRON_") or k in SMALL_THRESHOLDS}
-    return {k: v for k, v in os.environ.items() if k in kept} | dict(extra or {})
+    """Returns this process's environment without the server's settings, plus `extra`.
+
+    The server finds no AWS credentials of the user or the machine in it.
+    """
+    kept = {
+        k for k in os.environ if not k.startswith(("VECTRON_", "AWS_")) or k in SMALL_THRESHOLDS
+    }
+    no_aws = dict.fromkeys(("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE"), os.devnull)
+    no_aws["AWS_EC2_METADATA_DISABLED"] = "true"
+    return {k: v for k, v in os.environ.items() if k in kept} | no_aws | dict(extra or {})
 
 
 def bench_binary(binary):

@@ -7,7 +7,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cstdlib>
 #include <map>
 #include <pugixml.hpp>
 #include <sstream>
@@ -15,7 +14,9 @@
 #include <utility>
 #include <vector>
 
-#include "base/sha256.h"
+#include "backup/aws/credential_cache.h"
+#include "backup/aws/settings.h"
+#include "backup/aws/signing_client.h"
 #include "net/http/http_client.h"
 
 namespace vectron::backup {
@@ -33,15 +34,15 @@ struct S3Config {
   std::string bucket;
   std::string bucket_url;  // Without a trailing slash.
   std::string prefix;      // Empty, or ends with a slash.
-  std::string session_token;
+  std::string region;
+  std::string kms_key;  // Empty unless objects are stored with SSE-KMS.
   net::HttpClientOptions http;
 };
 
 struct S3Request {
   std::string method;
   std::string key;  // Including the store's prefix. Empty for a request to the bucket.
-  // Kept sorted, because S3 signatures require sorted parameters and libcurl 7.88 does not sort
-  // them before signing.
+  // Kept sorted, because signatures require sorted parameters.
   std::map<std::string, std::string> query = {};
   std::vector<std::string> headers = {};
   std::string_view body = {};
@@ -58,6 +59,13 @@ struct S3Response : net::HttpClient::Response {
     return failed() && (status == 200 || status == 429 || (status >= 500 && status != 507) ||
                         error_code() == "RequestTimeout");
   }
+  // Whether the credentials have expired, or were rotated.
+  bool RejectsCredentials() const {
+    const std::string_view code = error_code();
+    return code == "ExpiredToken" || code == "TokenRefreshRequired" || code == "InvalidToken" ||
+           code == "InvalidTokenId" || code == "InvalidAccessKeyId" ||
+           code == "SignatureDoesNotMatch";
+  }
 };
 
 bool ConsistsOfAlnumOr(std::string_view text, std::string_view others) {
@@ -70,7 +78,11 @@ bool ConsistsOfAlnumOr(std::string_view text, std::string_view others) {
 class S3Client {
  public:
   S3Client(Runtime* runtime, S3Config config)
-      : runtime_(runtime), config_(std::move(config)), http_(config_.http) {}
+      : runtime_(runtime),
+        config_(std::move(config)),
+        chain_(runtime, config_.region, config_.http.ca_file),
+        credentials_(runtime, [this] { return chain_.Fetch(); }),
+        http_(runtime, "s3", config_.region, config_.http) {}
 
   const std::string& prefix() const { return config_.prefix; }
 
@@ -78,8 +90,11 @@ class S3Client {
   StatusOr<S3Response> Send(const S3Request& request) {
     const net::HttpClient::Request http_request = ToHttp(request);
     const Deadline deadline = runtime_->Now() + kS3RetryWindow;
+    bool has_renewed = false;
     for (int attempt = 1;; ++attempt) {
       StatusOr<S3Response> response = SendOnce(request, http_request);
+      if (response.ok() && response->RejectsCredentials() && !std::exchange(has_renewed, true))
+        response = SendOnce(request, http_request);
       if (response.ok() && !response->IsRetryable()) return response;
       const Duration delay = kS3FirstRetryDelay * (1 << (attempt - 1));
       if (attempt == kS3AttemptCountMax || runtime_->Now() + delay > deadline) return response;
@@ -94,10 +109,22 @@ class S3Client {
     return response;
   }
 
-  // Copies only the S3 error code from the response body, because the rest can contain credentials.
+  // Like Call, for a request that creates an object.
+  StatusOr<S3Response> Create(S3Request request) {
+    if (config_.kms_key.empty()) return Call(request);
+    request.headers.emplace_back("x-amz-server-side-encryption: aws:kms");
+    request.headers.push_back("x-amz-server-side-encryption-aws-kms-key-id: " + config_.kms_key);
+    VECTRON_ASSIGN_OR_RETURN(S3Response response, Call(request));
+    // Every job writes its lock with a PUT before any data, so this check also covers uploads in
+    // parts, for which some services send the header only at the end.
+    if (request.method != "PUT" || response.headers["x-amz-server-side-encryption"] == "aws:kms")
+      return response;
+    return MakeError(Reason::kUnavailable,
+                     fmt::format("{}: the service ignores kms_key", Describe(request)));
+  }
+
   Status ErrorOf(const S3Request& request, const S3Response& response) const {
-    std::string_view code = response.error_code();
-    if (code.size() > 64 || !ConsistsOfAlnumOr(code, ".")) code = {};
+    const std::string_view code = aws::SafeErrorCode(response.error_code());
     Reason reason = Reason::kUnavailable;
     if (code == "NoSuchKey") reason = Reason::kBackupNotFound;
     if (response.status == 507 || code.ends_with("QuotaExceeded")) reason = Reason::kDiskFull;
@@ -123,30 +150,30 @@ class S3Client {
       http.url +=
           fmt::format("{}{}={}", std::exchange(separator, '&'), name, net::PercentEncode(value));
     }
-    http.headers.push_back("x-amz-content-sha256: " + Sha256Hex(request.body));
     if (request.method == "PUT" || request.method == "POST") {
       http.headers.emplace_back("Content-Type: application/octet-stream");
-    }
-    if (!config_.session_token.empty()) {
-      http.headers.push_back("x-amz-security-token: " + config_.session_token);
     }
     return http;
   }
 
   StatusOr<S3Response> SendOnce(const S3Request& request, const net::HttpClient::Request& http) {
-    StatusOr<net::HttpClient::Response> received = http_.Send(http);
+    VECTRON_ASSIGN_OR_RETURN(const aws::Credentials credentials, credentials_.Get());
+    StatusOr<net::HttpClient::Response> received = http_.Send(http, credentials);
     if (!received.ok()) return Annotate(received.status(), Describe(request));
     S3Response response{*std::move(received), {}};
     const bool is_object = request.method == "GET" && !request.key.empty() && response.status < 300;
     if (!is_object && !response.xml.load_buffer(response.body.data(), response.body.size())) {
       response.xml.reset();
     }
+    if (response.RejectsCredentials()) credentials_.Invalidate(credentials);
     return response;
   }
 
   Runtime* const runtime_;
   const S3Config config_;
-  net::HttpClient http_;
+  aws::CredentialChain chain_;
+  aws::CredentialCache credentials_;
+  aws::SigningClient http_;
 };
 
 // Reads an object with one range request per part.
@@ -217,7 +244,7 @@ class S3Store final : public ObjectStore {
     if (size_bytes <= kS3PartBytes) {
       std::string body;
       VECTRON_RETURN_IF_ERROR(ReadS3Part(source, size_bytes, &body));
-      return client_.Call({.method = "PUT", .key = full_key, .body = body}).status();
+      return client_.Create({.method = "PUT", .key = full_key, .body = body}).status();
     }
     if (size_bytes > kS3PartBytesMax * kS3PartCountMax) {
       return MakeError(Reason::kLimitExceeded,
@@ -225,7 +252,7 @@ class S3Store final : public ObjectStore {
                                    kS3PartBytesMax * kS3PartCountMax));
     }
     const S3Request begin{.method = "POST", .key = full_key, .query = {{"uploads", ""}}};
-    VECTRON_ASSIGN_OR_RETURN(const S3Response response, client_.Call(begin));
+    VECTRON_ASSIGN_OR_RETURN(const S3Response response, client_.Create(begin));
     const std::string upload_id = response.root().child_value("UploadId");
     if (upload_id.empty()) return client_.MalformedResponseError(begin);
     Status status = UploadParts(full_key, upload_id, size_bytes, source);
@@ -340,30 +367,17 @@ class S3Store final : public ObjectStore {
   S3Client client_;
 };
 
-// Returns the environment variable, or "" if it is unset. Strips whitespace, because secrets that
-// come from files often end with a newline.
-std::string ReadAwsEnv(const char* name) {
-  const char* value = std::getenv(name);
-  return value == nullptr ? "" : std::string(absl::StripAsciiWhitespace(value));
-}
-
 // Returns the URL of the bucket. Custom endpoints and bucket names with dots use path-style
 // addresses, which need no wildcard DNS name or certificate.
 StatusOr<std::string> S3BucketUrl(std::string endpoint, const std::string& region,
                                   const std::string& bucket) {
   if (endpoint.empty()) {
     if (bucket.find('.') == std::string::npos) {
-      return fmt::format("https://{}.s3.{}.amazonaws.com", bucket, region);
+      return fmt::format("https://{}.s3.{}.{}", bucket, region, aws::DomainOf(region));
     }
-    endpoint = fmt::format("https://s3.{}.amazonaws.com", region);
+    endpoint = fmt::format("https://s3.{}.{}", region, aws::DomainOf(region));
   }
-  if (endpoint.ends_with('/')) endpoint.pop_back();
-  const std::pair<std::string, std::string> parts =
-      absl::StrSplit(endpoint, absl::MaxSplits("://", 1));
-  if ((parts.first != "http" && parts.first != "https") || parts.second.empty() ||
-      !ConsistsOfAlnumOr(parts.second, ".-_:[]")) {
-    return InvalidArgument("the S3 endpoint must have the form http[s]://HOST[:PORT]");
-  }
+  VECTRON_ASSIGN_OR_RETURN(endpoint, aws::NormalizeEndpoint(endpoint));
   return endpoint + "/" + bucket;
 }
 
@@ -391,22 +405,29 @@ StatusOr<S3Config> ParseS3Url(std::string_view url) {
     }
   }
 
-  std::map<std::string, std::string> parameters = {{"endpoint", ReadAwsEnv("AWS_ENDPOINT_URL")},
-                                                   {"region", ReadAwsEnv("AWS_REGION")},
-                                                   {"ca_cert", ReadAwsEnv("AWS_CA_BUNDLE")}};
+  std::map<std::string, std::string> parameters = {{"endpoint", aws::ConfiguredEndpoint("S3")},
+                                                   {"region", ""},
+                                                   {"kms_key", ""},
+                                                   {"ca_cert", aws::ReadEnv("AWS_CA_BUNDLE")}};
   for (const auto text : absl::StrSplit(path_and_query.second, '&', absl::SkipEmpty())) {
     const std::pair<std::string, std::string> given = absl::StrSplit(text, absl::MaxSplits('=', 1));
     if (!parameters.contains(given.first)) {
-      return InvalidArgument("the only parameters of an S3 URL are endpoint, region and ca_cert");
+      return InvalidArgument(
+          "the only parameters of an S3 URL are endpoint, region, ca_cert, kms_key and key_file");
     }
+    if (given.first == "kms_key" &&
+        (given.second.empty() || !ConsistsOfAlnumOr(given.second, ":/_-")))
+      return InvalidArgument("kms_key must be the id, the ARN or the alias of a KMS key");
     parameters[given.first] = given.second;
   }
-  const std::string region = parameters["region"].empty() ? "us-east-1" : parameters["region"];
+  const std::string region =
+      parameters["region"].empty() ? aws::DefaultRegion() : parameters["region"];
   if (!ConsistsOfAlnumOr(region, "-_")) return InvalidArgument("the S3 region is malformed");
   VECTRON_ASSIGN_OR_RETURN(config.bucket_url,
                            S3BucketUrl(parameters["endpoint"], region, config.bucket));
   config.http.ca_file = parameters["ca_cert"];
-  config.http.aws.region = region;
+  config.region = region;
+  config.kms_key = parameters["kms_key"];
   return config;
 }
 
@@ -414,13 +435,6 @@ StatusOr<S3Config> ParseS3Url(std::string_view url) {
 
 StatusOr<std::unique_ptr<ObjectStore>> OpenS3Store(Runtime* runtime, std::string_view url) {
   VECTRON_ASSIGN_OR_RETURN(S3Config config, ParseS3Url(url));
-  config.http.aws.access_key_id = ReadAwsEnv("AWS_ACCESS_KEY_ID");
-  config.http.aws.secret_access_key = ReadAwsEnv("AWS_SECRET_ACCESS_KEY");
-  config.session_token = ReadAwsEnv("AWS_SESSION_TOKEN");
-  if (config.http.aws.access_key_id.empty() || config.http.aws.secret_access_key.empty()) {
-    return InvalidArgument(
-        "an S3 target needs the environment variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
-  }
   return std::unique_ptr<ObjectStore>(std::make_unique<S3Store>(runtime, std::move(config)));
 }
 

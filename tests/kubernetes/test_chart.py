@@ -76,6 +76,15 @@ def test_backups_are_scheduled_and_only_servers_get_the_credentials():
     assert "--keep=7" in job["args"] and "envFrom" not in job
 
 
+def test_a_role_can_take_the_place_of_the_credentials():
+    role = {"eks.amazonaws.com/role-arn": "arn:aws:iam::1:role/backups"}
+    resources = render(
+        "--set=backup.url=s3://b", f"--set-json=serviceAccount.annotations={json.dumps(role)}"
+    )
+    assert resources["ServiceAccount"]["metadata"]["annotations"] == role
+    assert not resources["StatefulSet"]["spec"]["template"]["spec"]["containers"][0]["envFrom"]
+
+
 @pytest.mark.parametrize("url, separator", [("s3://b", "?"), ("s3://b?region=r", "&")])
 def test_servers_get_the_backup_key(url, separator):
     values = {"url": url, "existingSecret": "s3", "existingKeySecret": "key"}

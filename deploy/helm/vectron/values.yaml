@@ -25,7 +25,7 @@ extraVolumeMounts: []
 serviceAccount:
   create: true
   name: ""  # defaults to the name of the Service, or to `default` without `create`
-  annotations: {}
+  annotations: {}  # e.g. eks.amazonaws.com/role-arn, for a role that may write backups
 
 # The components `combined`, `placement`, `worker` and `gateway` also accept settings,
 # podAnnotations, nodeSelector, tolerations, affinity, priorityClassName and
@@ -108,7 +108,7 @@ networkPolicy:
 # Backups to S3-compatible storage. See docs/operations/backup.md.
 backup:
   url: ""  # becomes the target `default`, e.g. s3://bucket/prefix?region=eu-west-1
-  existingSecret: ""  # has the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+  existingSecret: ""  # has the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; omit it to use a role
   existingKeySecret: ""  # encrypts the backups; its entry `key` is the key file
   schedule: ""  # for a CronJob, e.g. "0 2 * * *"
   keep: 7  # how many scheduled backups to retain; 0 retains all

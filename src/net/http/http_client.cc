@@ -29,12 +29,14 @@ int CheckAbort(void* request, curl_off_t, curl_off_t, curl_off_t, curl_off_t) no
   return static_cast<const HttpClient::Request*>(request)->should_abort() ? 1 : 0;
 }
 
-// libcurl uses the proxy set in the environment, but a proxy cannot reach our loopback addresses.
-void BypassProxyForLoopback(CURLU* url, CURL* curl) {
+// libcurl uses the proxy set in the environment, but a proxy cannot reach our loopback addresses,
+// nor the link-local ones of a cloud's metadata services.
+void BypassProxyForLocalHosts(CURLU* url, CURL* curl) {
   char* text = nullptr;
   if (curl_url_get(url, CURLUPART_HOST, &text, 0) != CURLUE_OK) return;
   const std::string_view host = text;
-  if (host == "localhost" || host == "127.0.0.1" || host == "[::1]") {
+  if (host == "localhost" || host == "127.0.0.1" || host == "[::1]" ||
+      host.starts_with("169.254.") || host.starts_with("[fd00:ec2:")) {
     curl_easy_setopt(curl, CURLOPT_NOPROXY, "*");
   }
   curl_free(text);
@@ -50,12 +52,6 @@ void ApplyClientOptions(const HttpClientOptions& options, CURL* curl) {
   if (!options.ca_file.empty()) {
     curl_easy_setopt(curl, CURLOPT_CAINFO, options.ca_file.c_str());
     curl_easy_setopt(curl, CURLOPT_CAPATH, nullptr);
-  }
-  if (!options.aws.access_key_id.empty()) {
-    curl_easy_setopt(curl, CURLOPT_AWS_SIGV4,
-                     fmt::format("aws:amz:{}:s3", options.aws.region).c_str());
-    curl_easy_setopt(curl, CURLOPT_USERNAME, options.aws.access_key_id.c_str());
-    curl_easy_setopt(curl, CURLOPT_PASSWORD, options.aws.secret_access_key.c_str());
   }
 }
 
@@ -92,7 +88,7 @@ StatusOr<HttpClient::Response> HttpClient::Send(const Request& request) {
   if (curl_url_set(url.get(), CURLUPART_URL, request.url.c_str(), 0) != CURLUE_OK) {
     return InvalidArgument("the URL is malformed");
   }
-  BypassProxyForLoopback(url.get(), curl);
+  BypassProxyForLocalHosts(url.get(), curl);
   curl_slist* const connect_to = ReplaceHost(options_.tls_server_name, url.get());
   curl_slist* headers = nullptr;
   for (const std::string& header : request.headers) {

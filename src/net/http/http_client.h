@@ -22,13 +22,6 @@ struct HttpClientOptions {
   std::chrono::seconds stall_timeout{20};     // A request fails after this long without progress.
   std::chrono::seconds request_timeout{600};  // Limit on the total duration of a request.
   size_t response_bytes_max = 64 << 20;
-
-  // If set, requests to S3 are signed with AWS Signature Version 4.
-  struct AwsSigning {
-    std::string region;
-    std::string access_key_id;
-    std::string secret_access_key;
-  } aws;
 };
 
 // A blocking HTTP and HTTPS client built on libcurl. It holds request and response bodies in

@@ -95,9 +95,9 @@ spec:
         {{- toYaml . | nindent 8 }}
         {{- end }}
       envFrom:
-        {{- if .root.Values.backup.url }}
+        {{- with .root.Values.backup.existingSecret }}
         - secretRef:
-            name: {{ required "backup.url needs backup.existingSecret" .root.Values.backup.existingSecret | quote }}
+            name: {{ quote . }}
         {{- end }}
         {{- with .root.Values.extraEnvFrom }}
         {{- toYaml . | nindent 8 }}
