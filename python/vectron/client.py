@@ -15,6 +15,7 @@ import orjson
 from qdrant_client import AsyncQdrantClient, QdrantClient
 from qdrant_client.http.exceptions import ResponseHandlingException
 
+from vectron import backups
 from vectron.collection import AsyncCollection, Collection, Distance
 from vectron.data.rest import TIMEOUT_S, Endpoint, default_grpc_address
 from vectron.errors import EmbeddedError
@@ -142,6 +143,55 @@ class Client(QdrantClient):
         """
         return Collection(self, name, model, distance, tenant)
 
+    def backup(
+        self,
+        location: str | os.PathLike,
+        name: str | None = None,
+        *,
+        key_file: str | os.PathLike | None = None,
+        keep: int | None = None,
+    ) -> str:
+        """Backs up all collections while they stay in use, and returns the backup's name.
+
+        Args:
+            location: For `vectron.open`, a directory or an s3:// URL. For `vectron.connect`, the
+                name of one of the server's targets. Backups in one location share unchanged files.
+            name: The default is made from the time.
+            key_file: A file with the key that encrypts the backup. Only for `vectron.open`.
+            keep: If given, deletes all but this many of the backups that were made with `keep`.
+
+        Raises:
+            RequestFailed: The backup failed.
+        """
+        is_local = self._connection is not None
+        target = backups.target_of(location, key_file, is_local)
+        label = None if keep is None else "python"
+        return backups.create(self.api, target, is_local, name=name, label=label, keep=keep)
+
+    def restore(
+        self,
+        location: str | os.PathLike,
+        name: str | None = None,
+        *,
+        key_file: str | os.PathLike | None = None,
+        collection: str | None = None,
+        replace: bool = False,
+    ) -> list[str]:
+        """Restores a backup, and returns the names of the restored collections.
+
+        Args:
+            location: As for `backup`.
+            name: The default is the newest backup.
+            key_file: As for `backup`.
+            collection: The name or alias of the only collection to restore.
+            replace: Whether to replace collections that exist, instead of failing.
+
+        Raises:
+            RequestFailed: The restore failed. No collection is left partly restored.
+        """
+        target = backups.target_of(location, key_file, is_local=self._connection is not None)
+        return backups.restore(self.api, target, name, collection=collection, replace=replace)
+
     @property
     def embeddings_url(self) -> str:
         """The base URL of the local models' OpenAI-compatible API. Raises EmbeddedError if none."""
@@ -251,6 +301,16 @@ class AsyncClient(AsyncQdrantClient):
     ) -> AsyncCollection:
         """See `Client.collection`."""
         return AsyncCollection(Collection(self.blocking, name, model, distance, tenant))
+
+    async def backup(self, location: str | os.PathLike, name: str | None = None, **options) -> str:
+        """See `Client.backup`."""
+        return await asyncio.to_thread(self.blocking.backup, location, name, **options)
+
+    async def restore(
+        self, location: str | os.PathLike, name: str | None = None, **options
+    ) -> list[str]:
+        """See `Client.restore`."""
+        return await asyncio.to_thread(self.blocking.restore, location, name, **options)
 
     async def close(self, *args, **kwargs) -> None:
         await super().close(*args, **kwargs)

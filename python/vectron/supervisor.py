@@ -48,6 +48,8 @@ MODEL_TIMEOUT_S = 600
 
 # The server's default reserve of 512 MiB is meant for a dedicated disk.
 _DEFAULT_SETTINGS = {"disk-reserve-bytes": "32MiB"}
+# Only this user gets the API key, so a client can name no file that it could not open itself.
+_DEFAULT_SETTINGS["allow-backup-urls"] = True
 
 _TICK_S = 0.1
 _FIRST_LEASE_TIMEOUT_S = 10

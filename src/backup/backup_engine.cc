@@ -27,7 +27,7 @@
 namespace vectron::backup {
 namespace {
 
-using Repositories = std::map<std::string, std::unique_ptr<Repository>>;
+using Repositories = std::map<std::string, std::shared_ptr<Repository>>;
 
 class RepositoryImport final : public BackupImport {
  public:
@@ -212,7 +212,7 @@ class BackupEngineImpl final : public BackupEngine {
 
   StatusOr<JobInfo> Create(CreateOptions options, Callback<JobInfo> done) override {
     if (options.backup.name.empty()) options.backup.name = GenerateBackupName();
-    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, Resolve(&options.backup));
+    VECTRON_ASSIGN_OR_RETURN(const auto repository, Resolve(&options.backup));
     if (!options.label.empty()) VECTRON_RETURN_IF_ERROR(ValidateBackupName(options.label));
     if (options.keep_count > 0 && options.label.empty()) {
       return InvalidArgument("'keep' needs a label that selects which backups may be deleted");
@@ -221,15 +221,15 @@ class BackupEngineImpl final : public BackupEngine {
       VECTRON_RETURN_IF_ERROR(ValidateCollectionName(name));
     }
     const auto run = [this, options, repository](Job* job) {
-      Status status = CreateBackup(options, cluster_, repository, job);
+      Status status = CreateBackup(options, cluster_, repository.get(), job);
       if (status.ok() && options.keep_count > 0) {
         const Status retention =
-            ApplyRetention(options.backup.name, options.keep_count, repository, job);
+            ApplyRetention(options.backup.name, options.keep_count, repository.get(), job);
         if (!retention.ok()) {
           job->Warn("cannot delete old backups: " + std::string(retention.message()));
         }
       }
-      CollectGarbageAfterJob(job, repository);
+      CollectGarbageAfterJob(job, repository.get());
       UpdateLastSuccess(options.backup.target);
       return status;
     };
@@ -238,13 +238,13 @@ class BackupEngineImpl final : public BackupEngine {
   }
 
   StatusOr<JobInfo> Restore(RestoreOptions options, Callback<JobInfo> done) override {
-    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, Resolve(&options.backup));
+    VECTRON_ASSIGN_OR_RETURN(const auto repository, Resolve(&options.backup));
     for (const std::string* name : {&options.collection, &options.new_name}) {
       if (!name->empty()) VECTRON_RETURN_IF_ERROR(ValidateNewCollectionName(*name));
     }
     const auto run = [this, options, repository](Job* job) {
-      return ReadUnderLock(options.backup.name, repository, job, [&] {
-        return RestoreBackup(options, cluster_, options_.lease, repository, job);
+      return ReadUnderLock(options.backup.name, repository.get(), job, [&] {
+        return RestoreBackup(options, cluster_, options_.lease, repository.get(), job);
       });
     };
     std::string details;
@@ -255,10 +255,11 @@ class BackupEngineImpl final : public BackupEngine {
   }
 
   StatusOr<JobInfo> Verify(BackupRef backup, Callback<JobInfo> done) override {
-    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, Resolve(&backup));
+    VECTRON_ASSIGN_OR_RETURN(const auto repository, Resolve(&backup));
     const auto run = [this, backup, repository](Job* job) {
-      Status status = ReadUnderLock(backup.name, repository, job,
-                                    [&] { return VerifyBackup(backup.name, repository, job); });
+      Status status = ReadUnderLock(backup.name, repository.get(), job, [&] {
+        return VerifyBackup(backup.name, repository.get(), job);
+      });
       UpdateLastSuccess(backup.target);
       return status;
     };
@@ -266,11 +267,11 @@ class BackupEngineImpl final : public BackupEngine {
   }
 
   StatusOr<JobInfo> Delete(BackupRef backup, Callback<JobInfo> done) override {
-    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, Resolve(&backup));
+    VECTRON_ASSIGN_OR_RETURN(const auto repository, Resolve(&backup));
     const auto run = [this, backup, repository](Job* job) -> Status {
       job->SetPhase("deleting the backup");
       VECTRON_RETURN_IF_ERROR(repository->Delete(backup.name));
-      CollectGarbageAfterJob(job, repository);
+      CollectGarbageAfterJob(job, repository.get());
       UpdateLastSuccess(backup.target);
       return OkStatus();
     };
@@ -303,30 +304,31 @@ class BackupEngineImpl final : public BackupEngine {
   }
 
   StatusOr<std::vector<BackupInfo>> List(const std::string& target) override {
-    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, FindTarget(target));
+    VECTRON_ASSIGN_OR_RETURN(const auto repository, FindTarget(target));
     return repository->List();
   }
 
   StatusOr<BackupInfo> Describe(const BackupRef& backup) override {
-    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, FindTargetOf(backup));
+    VECTRON_ASSIGN_OR_RETURN(const auto repository, FindTargetOf(backup));
     return repository->Describe(backup.name);
   }
 
   StatusOr<Manifest> ReadManifest(const BackupRef& backup) override {
-    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, FindTargetOf(backup));
+    VECTRON_ASSIGN_OR_RETURN(const auto repository, FindTargetOf(backup));
     return repository->ReadManifest(backup.name);
   }
 
   StatusOr<std::unique_ptr<ByteSource>> OpenFile(const std::string& target,
                                                  const BackupFile& file) override {
-    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, FindTarget(target));
+    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, FindNamedTarget(target));
     if (!IsSha256Hex(file.sha256)) return InvalidArgument("the file's hash is malformed");
     return repository->OpenFile(file);
   }
 
   StatusOr<std::unique_ptr<BackupImport>> BeginImport(const BackupRef& backup,
                                                       Manifest manifest) override {
-    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, FindTargetOf(backup));
+    VECTRON_RETURN_IF_ERROR(ValidateBackupName(backup.name));
+    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, FindNamedTarget(backup.target));
     const CancellationCheck check = [this] { return CheckServing(); };
     VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<Repository::Writer> writer,
                              repository->BeginWrite(backup.name, check));
@@ -344,23 +346,36 @@ class BackupEngineImpl final : public BackupEngine {
                : MakeError(Reason::kShuttingDown, "the node is shutting down");
   }
 
-  StatusOr<Repository*> FindTarget(const std::string& target) const {
+  StatusOr<std::shared_ptr<Repository>> FindTarget(const std::string& target) const {
     VECTRON_RETURN_IF_ERROR(CheckServing());
     const std::string name = target.empty() ? kDefaultTarget : target;
     const auto found = repositories_.find(name);
-    if (found != repositories_.end()) return found->second.get();
+    if (found != repositories_.end()) return found->second;
+    if (options_.allows_urls && !IsPortableFileName(name)) {
+      // It is opened anew for each request, so it has no metric and no periodic garbage collection.
+      VECTRON_ASSIGN_OR_RETURN(auto store, OpenObjectStore(&runtime_, name, ""));
+      return std::make_shared<Repository>(name, std::move(store), &runtime_, options_.lease);
+    }
     return InvalidArgument(fmt::format(
         "this node has no backup target {}; the configured targets (--backup-target) are [{}]",
         IsPortableFileName(name) ? "'" + name + "'" : "of that name", fmt::join(Targets(), ", ")));
   }
 
-  StatusOr<Repository*> FindTargetOf(const BackupRef& backup) const {
+  // For a result that outlives the call, which needs a repository that lives as long as the engine.
+  StatusOr<Repository*> FindNamedTarget(const std::string& target) const {
+    if (!target.empty() && !IsPortableFileName(target))
+      return InvalidArgument("the target must be given by its name");
+    VECTRON_ASSIGN_OR_RETURN(const auto repository, FindTarget(target));
+    return repository.get();
+  }
+
+  StatusOr<std::shared_ptr<Repository>> FindTargetOf(const BackupRef& backup) const {
     VECTRON_RETURN_IF_ERROR(ValidateBackupName(backup.name));
     return FindTarget(backup.target);
   }
 
   // Like FindTargetOf, but also fills in the default target.
-  StatusOr<Repository*> Resolve(BackupRef* backup) const {
+  StatusOr<std::shared_ptr<Repository>> Resolve(BackupRef* backup) const {
     if (backup->target.empty()) backup->target = kDefaultTarget;
     return FindTargetOf(*backup);
   }
@@ -382,7 +397,7 @@ class BackupEngineImpl final : public BackupEngine {
 
   // The time comes from the target, so that it survives restarts and is the same on all nodes.
   void UpdateLastSuccess(const std::string& target) {
-    if (!CheckServing().ok()) return;
+    if (!CheckServing().ok() || !repositories_.contains(target)) return;
     const uint64_t listing = ++listing_count_;
     const cluster::ClusterMapPtr map = cluster_.cached_map();
     if (map == nullptr) return;

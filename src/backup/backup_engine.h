@@ -16,6 +16,9 @@ namespace vectron::backup {
 struct EngineOptions {
   // The backup targets (storage locations), as a map from name to a URL for OpenObjectStore.
   std::map<std::string, std::string> targets;
+  // Whether a request may give such a URL in place of a target's name. That lets a client read and
+  // write this node's files, and use its S3 credentials.
+  bool allows_urls = false;
   // Directory of the default target. Ignored if the string is empty or if `targets` has an entry
   // named kDefaultTarget.
   std::string default_dir;

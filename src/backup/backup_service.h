@@ -19,7 +19,7 @@ namespace vectron::backup {
 inline constexpr char kDefaultTarget[] = "default";
 
 struct BackupRef {
-  std::string target;  // The name of a target that the operator has configured.
+  std::string target;  // The name of a configured target, or a URL (EngineOptions::allows_urls).
   std::string name;    // See ValidateBackupName.
 };
 

@@ -465,6 +465,11 @@ std::vector<Setting> RecoverySettings() {
        .parse = ParseBackupTarget,
        .show = ShowBackupTargets},
       BoolSetting(
+          "allow-backup-urls",
+          "let clients with global manage access give a path or URL in place of a backup "
+          "target's name, and so use this node's files and S3 credentials; embedded mode sets it",
+          &ServeConfig::allows_backup_urls),
+      BoolSetting(
           "rejoin",
           "if this node was drained and removed from the cluster, erase its data directory and "
           "join as a new node; requires --peers or --join",

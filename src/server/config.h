@@ -82,6 +82,7 @@ struct ServeConfig {
   std::vector<std::string> cors_origins;
   std::vector<std::pair<std::string, std::string>> labels;
   std::map<std::string, std::string> backup_targets;  // URLs by name
+  bool allows_backup_urls = false;
   std::vector<embedding::ModelConfig> embedding_models;
   std::vector<embedding::ModelConfig> rerank_models;
   std::string log_level = "info";

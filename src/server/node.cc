@@ -242,6 +242,7 @@ StatusOr<std::unique_ptr<Node>> Node::Listen(Runtime* runtime, const ServeConfig
 Status Node::OpenBackups() {
   backup::EngineOptions options;
   options.targets = config_.backup_targets;
+  options.allows_urls = config_.allows_backup_urls;
   if (!is_stateless_) options.default_dir = dir_->backups_path();
   // A backup to the data disk must fail well before the node would reject writes.
   options.default_dir_reserve_bytes = 2 * config_.disk_reserve_bytes;
