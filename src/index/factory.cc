@@ -20,13 +20,7 @@ constexpr IndexKind Kind(IndexDefinition::Kind id, model::IndexSettings::Kind se
                          const SavedIndex& saved) -> IndexPtr {
     return std::make_shared<Class>(std::move(context), saved);
   };
-  return {id,
-          setting,
-          name,
-          Class::kSurvivesRenumbering,
-          Class::Supports,
-          Class::RelevantSettings,
-          Class::EstimateBytes,
+  return {id,    setting, name, Class::Supports, Class::RelevantSettings, Class::EstimateBytes,
           create};
 }
 
@@ -57,10 +51,8 @@ const IndexKind& KindOf(const VectorConfig& field) {
   return *found;
 }
 
-bool SurvivesRenumbering(const IndexDefinition& definition) {
-  return std::any_of(std::begin(kKinds), std::end(kKinds), [&](const IndexKind& kind) {
-    return kind.id == definition.kind() && kind.survives_renumbering;
-  });
+Status CheckImportedFiles(const SavedIndex& saved, const std::function<Status()>& on_progress) {
+  return saved.definition.has_field() ? OkStatus() : PostingsIndex::CheckFiles(saved, on_progress);
 }
 
 IndexPtr MakeIndex(std::shared_ptr<IndexContext> context, const SavedIndex& saved) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <vector>
 
@@ -14,8 +15,6 @@ struct IndexKind {
   IndexDefinition::Kind id;            // Identifies the kind in a shard's index manifest.
   model::IndexSettings::Kind setting;  // The value of the setting that asks for this kind.
   const char* name;                    // For messages.
-  // Whether the saved files stay useful if all points get new numbers, as they do in a restore.
-  bool survives_renumbering;
   // Returns whether the kind can serve a field with these settings.
   bool (*supports)(const VectorConfig& field);
   // Returns `field` with the settings that do not affect the index reset to their defaults. A
@@ -33,8 +32,9 @@ std::vector<const IndexKind*> KindsFor(const VectorConfig& field);
 // fastest one. The field must not be sparse.
 const IndexKind& KindOf(const VectorConfig& field);
 
-// See IndexKind::survives_renumbering. `definition` may be invalid.
-bool SurvivesRenumbering(const IndexDefinition& definition);
+// Checks the files of an index from a backup, as far as Index::Load does not. Returns CORRUPTION if
+// they must not be used. `saved.definition` may be invalid. An error of `on_progress` stops it.
+Status CheckImportedFiles(const SavedIndex& saved, const std::function<Status()>& on_progress);
 // Creates an index of any kind, which is yet to be loaded. `saved.definition` must be valid.
 IndexPtr MakeIndex(std::shared_ptr<IndexContext> context, const SavedIndex& saved);
 

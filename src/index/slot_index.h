@@ -36,7 +36,6 @@ namespace vectron::index {
 template <typename Structure>
 class SlotIndex : public Index, private Index::Reader {
  public:
-  static constexpr bool kSurvivesRenumbering = true;
   static VectorConfig RelevantSettings(VectorConfig field) {
     field.index.clear_kind();  // Pinning the kind that serves a field must not rebuild its index.
     return field;

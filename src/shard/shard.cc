@@ -383,6 +383,14 @@ StatusOr<LogIndex> Shard::SaveSnapshot(const std::string& dir) {
 }
 
 Status Shard::RestoreSnapshot(const std::string& dir) {
+  return InstallSnapshot(dir, /*is_verified=*/false, {});
+}
+
+Status Shard::Import(const std::string& dir, const ImportHooks& hooks) {
+  return InstallSnapshot(dir, /*is_verified=*/true, hooks);
+}
+
+Status Shard::InstallSnapshot(const std::string& dir, bool is_verified, const ImportHooks& hooks) {
   const std::string context = fmt::format("shard {}: snapshot {}", options_.shard.value(), dir);
   VECTRON_ASSIGN_OR_RETURN(const auto old, Load(Residency::kStoreOpen));
   loader_->MarkUsed();  // The other shards of the collection must not be unloaded to make room.
@@ -395,7 +403,9 @@ Status Shard::RestoreSnapshot(const std::string& dir) {
   VECTRON_ASSIGN_OR_RETURN(const std::string path, directory_.PrepareNext());
   const auto install = [&]() -> Status {
     VECTRON_RETURN_IF_ERROR(CloneSnapshot(dir, path));
-    VECTRON_ASSIGN_OR_RETURN(auto next, loader_->OpenSnapshot(path));
+    const auto mode = is_verified ? ShardState::Mode::kOpen : ShardState::Mode::kFromSnapshot;
+    VECTRON_ASSIGN_OR_RETURN(auto next, loader_->OpenSnapshot(path, mode, hooks.on_progress));
+    VECTRON_RETURN_IF_ERROR(hooks.before_switch());
     VECTRON_RETURN_IF_ERROR(directory_.SwitchToNext());
     loader_->Install(std::move(next));
     StartIndexing();

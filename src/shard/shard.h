@@ -4,6 +4,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -95,6 +96,15 @@ class Shard : public consensus::StateMachine {
   // If the old and new indexes do not both fit in memory, frees the old ones first. Returns
   // MEMORY_FULL if the new ones still do not fit, not even as the smallest kind of index.
   Status RestoreSnapshot(const std::string& dir) override;
+  struct ImportHooks {
+    // Called regularly while indexes are loaded or built. An error stops the import.
+    std::function<Status()> on_progress = [] { return OkStatus(); };
+    // Called once that is done, and must stop the calls to Apply. Until then, an error or a crash
+    // leaves the shard as it was.
+    std::function<Status()> before_switch = [] { return OkStatus(); };
+  };
+  // Like RestoreSnapshot, for a snapshot from a backup, whose files have been verified already.
+  Status Import(const std::string& dir, const ImportHooks& hooks);
 
   // --- Reads ---
 
@@ -183,6 +193,7 @@ class Shard : public consensus::StateMachine {
 
   // Under critical memory pressure, frees deleted vectors before more entries are applied.
   void ReclaimMemory();
+  Status InstallSnapshot(const std::string& dir, bool is_verified, const ImportHooks& hooks);
   // Frees the dense indexes without changing any files.
   void UnloadDenseIndexes(ShardState& state) const;
   // Returns whether the store accepts writes.

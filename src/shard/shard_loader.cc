@@ -64,7 +64,7 @@ Status ShardLoader::Open(const std::string& path, ShardState::Mode mode) {
   if (saved.has_value()) {
     opened.summary = std::make_shared<const ShardSummary>(std::move(saved->summary));
   } else {
-    loaded = LoadIndexesOfNewState(*opened.state, begin);
+    loaded = LoadIndexesOfNewState(*opened.state, begin, [] { return OkStatus(); });
     if (ReasonOf(loaded) != Reason::kMemoryFull) VECTRON_RETURN_IF_ERROR(loaded);
     VECTRON_RETURN_IF_ERROR(RemoveSummary(path));
     if (loaded.ok()) {
@@ -90,18 +90,20 @@ Status ShardLoader::Open(const std::string& path, ShardState::Mode mode) {
   return OkStatus();
 }
 
-StatusOr<std::shared_ptr<ShardState>> ShardLoader::OpenSnapshot(const std::string& path) {
+StatusOr<std::shared_ptr<ShardState>> ShardLoader::OpenSnapshot(
+    const std::string& path, ShardState::Mode mode, const std::function<Status()>& on_progress) {
   const TimePoint begin = environment_.runtime->Now();
-  VECTRON_ASSIGN_OR_RETURN(
-      auto state, ShardState::Open(path, ShardState::Mode::kFromSnapshot, options_, environment_));
+  VECTRON_ASSIGN_OR_RETURN(auto state, ShardState::Open(path, mode, options_, environment_));
   MarkUsed();  // The other shards of the collection must not be unloaded to make room.
-  VECTRON_RETURN_IF_ERROR(LoadIndexesOfNewState(*state, begin));
+  VECTRON_RETURN_IF_ERROR(LoadIndexesOfNewState(*state, begin, on_progress));
   return state;
 }
 
-Status ShardLoader::LoadIndexesOfNewState(ShardState& state, TimePoint begin) const {
+Status ShardLoader::LoadIndexesOfNewState(ShardState& state, TimePoint begin,
+                                          const std::function<Status()>& on_progress) const {
   const TimePoint opened = environment_.runtime->Now();
   for (bool is_loaded = false; !is_loaded;) {
+    VECTRON_RETURN_IF_ERROR(on_progress());
     VECTRON_ASSIGN_OR_RETURN(is_loaded, LoadStep(state));
   }
   if (state.view()->applied() == options_.start_index) return OkStatus();  // It is new.

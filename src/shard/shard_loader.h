@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -47,8 +48,9 @@ class ShardLoader {
   // its store if the summary is outdated. Otherwise the indexes are loaded too, if they fit.
   Status Open(const std::string& path, ShardState::Mode mode);
   // Opens the state that a snapshot has put into `path`, and loads its dense indexes. Returns
-  // MEMORY_FULL if they do not fit.
-  StatusOr<std::shared_ptr<ShardState>> OpenSnapshot(const std::string& path);
+  // MEMORY_FULL if they do not fit. Calls `on_progress` regularly, and stops if that fails.
+  StatusOr<std::shared_ptr<ShardState>> OpenSnapshot(const std::string& path, ShardState::Mode mode,
+                                                     const std::function<Status()>& on_progress);
   // Replaces the current state, whose store must be open, with one whose indexes are loaded.
   void Install(std::shared_ptr<ShardState> state);
 
@@ -85,7 +87,8 @@ class ShardLoader {
   StatusOr<std::shared_ptr<ShardState>> Reopen(const std::string& path,
                                                const ShardSummary& summary) const;
   // Returns once the dense indexes of a state that is not in use yet are loaded.
-  Status LoadIndexesOfNewState(ShardState& state, TimePoint begin) const;
+  Status LoadIndexesOfNewState(ShardState& state, TimePoint begin,
+                               const std::function<Status()>& on_progress) const;
   ShardSummary Summarize(const ShardState& state, const ReadView& view) const;
   void MakeRoomForStore() const;
   static bool HasWork(const Current& loaded);

@@ -21,7 +21,6 @@ namespace vectron::index {
 class IvfIndex final : public Index {
  public:
   // See IndexKind in index/factory.h.
-  static constexpr bool kSurvivesRenumbering = false;
   static bool Supports(const VectorConfig& field) { return SupportsIvf(field); }
   static VectorConfig RelevantSettings(VectorConfig field);
   static uint64_t EstimateBytes(const VectorConfig& field, uint64_t count);

@@ -1,6 +1,7 @@
 #include "index/postings/posting_list.h"
 
 #include <bit>
+#include <cmath>
 #include <utility>
 
 #include "base/check.h"
@@ -33,6 +34,24 @@ std::pair<uint32_t, uint32_t> ValueBounds(PostingValues values, std::span<const 
 }
 
 }  // namespace
+
+bool IsValidBitmap(const Roaring& bitmap, uint32_t first, uint32_t last) {
+  struct Walk {
+    uint64_t next;
+    uint32_t last;
+    Roaring copy = {};
+  } walk{first, last};
+  const auto visit = [](uint32_t low, void* context) {
+    Walk& state = *static_cast<Walk*>(context);
+    if (low < state.next || low > state.last) return false;
+    state.next = uint64_t{low} + 1;
+    state.copy.add(low);
+    return true;
+  };
+  // An iterator would read beyond a container that is empty.
+  return roaring_iterate(&bitmap.roaring, visit, &walk) &&
+         walk.copy.cardinality() == bitmap.cardinality() && walk.copy == bitmap;
+}
 
 uint32_t PostingBlock::LowerBound(uint32_t low, uint32_t from) const {
   for (uint32_t end = size; from < end;) {
@@ -93,6 +112,55 @@ void PostingList::EncodeBlocks(PostingValues values, std::span<const Posting> po
     for (const Posting& posting : block) put(posting.value, &at);
   }
   bytes->resize(at);
+}
+
+bool PostingList::IsValid(PostingValues values, uint32_t first, uint32_t last) const {
+  if (bytes_.size() < kHeaderBytes) return false;
+  const bool has_values = values != PostingValues::kNone;
+  if (!has_values && encoding() == Encoding::kBitmap) {
+    roaring_bitmap_t* const read = roaring_bitmap_portable_deserialize_safe(
+        bytes_.data() + kHeaderBytes, bytes_.size() - kHeaderBytes);
+    if (read == nullptr) return false;
+    const Roaring bitmap(read);
+    return size() > 0 && bitmap.cardinality() == size() && IsValidBitmap(bitmap, first, last);
+  }
+  const bool is_in_bounds =
+      has_values ? (encoding() == Encoding::kSingle && bytes_.size() == 1 + sizeof(Posting)) ||
+                       (encoding() == Encoding::kBlocks && HasBlocksInBounds())
+                 : encoding() == Encoding::kPlain && bytes_.size() % sizeof(uint32_t) == 1;
+  if (!is_in_bounds) return false;
+  std::vector<Posting> postings;
+  AppendPostings(&postings);
+  uint64_t next = first;
+  for (const auto [low, value] : postings) {
+    if (low < next || low > last ||
+        (values == PostingValues::kWeights && !std::isfinite(std::bit_cast<float>(value))) ||
+        (values == PostingValues::kFrequencies && TermFrequency::Unpack(value).count == 0)) {
+      return false;
+    }
+    next = uint64_t{low} + 1;
+  }
+  // This checks what the block headers say about their postings.
+  std::string encoded;
+  Encode(values, postings, &encoded);
+  return encoded == bytes_;
+}
+
+bool PostingList::HasBlocksInBounds() const {
+  // Each posting takes at least 6 bytes, so this also keeps block_count from overflowing.
+  if (size() == 0 || size() > bytes_.size() / 6 ||
+      kHeaderBytes + block_count() * sizeof(BlockHeader) > bytes_.size()) {
+    return false;
+  }
+  for (uint32_t i = 0; i < block_count(); ++i) {
+    const auto header =
+        LoadUnaligned<BlockHeader>(bytes_.data() + kHeaderBytes + i * sizeof(BlockHeader));
+    const size_t count = std::min(PostingBlock::kSizeMax, size() - i * PostingBlock::kSizeMax);
+    const size_t low_bytes =
+        IsNarrow(header.first, header.last) ? sizeof(uint16_t) : sizeof(uint32_t);
+    if (header.offset + count * (low_bytes + sizeof(uint32_t)) > bytes_.size()) return false;
+  }
+  return true;
 }
 
 uint32_t PostingList::size() const {

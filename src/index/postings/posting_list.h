@@ -63,14 +63,21 @@ struct PostingBlock {
   bool is_narrow = false;  // Whether the low halves are stored as 16-bit offsets from `first`.
 };
 
+// Whether a bitmap that was read from untrusted bytes is consistent, and has only members from
+// `first` to `last`.
+bool IsValidBitmap(const Roaring& bitmap, uint32_t first, uint32_t last);
+
 // A view of the encoded postings of one term, which are in ascending order. The bytes must have
-// been written by Encode, which a checksum proves.
+// been written by Encode, which a checksum or IsValid proves.
 class PostingList {
  public:
   // Appends the encoding of `postings`, which must not be empty.
   static void Encode(PostingValues values, std::span<const Posting> postings, std::string* bytes);
 
   explicit PostingList(std::string_view bytes) : bytes_(bytes) {}
+
+  // Whether untrusted bytes are a list of this kind, with low halves from `first` to `last`.
+  bool IsValid(PostingValues values, uint32_t first, uint32_t last) const;
 
   std::string_view bytes() const { return bytes_; }
   uint32_t size() const;
@@ -110,7 +117,8 @@ class PostingList {
   static void EncodeBlocks(PostingValues values, std::span<const Posting> postings,
                            std::string* bytes);
   Encoding encoding() const { return static_cast<Encoding>(bytes_.front()); }
-  Roaring Bitmap() const;  // Requires kBitmap.
+  bool HasBlocksInBounds() const;  // Requires kBlocks.
+  Roaring Bitmap() const;          // Requires kBitmap.
   void AddLongListTo(Roaring* bitmap, std::vector<uint32_t>* lows) const;
 
   std::string_view bytes_;

@@ -54,6 +54,25 @@ Unsaved UnsavedOf(const Postings& postings) {
 
 }  // namespace
 
+Status PostingsIndex::CheckFiles(const SavedIndex& saved,
+                                 const std::function<Status()>& on_progress) {
+  const auto is_valid_term = [&saved](std::string_view term) {
+    const size_t scope_end = term.find('\0');
+    return scope_end != std::string_view::npos &&
+           (saved.definition.kind() != IndexDefinition::VALUES ||
+            IsValueTerm(term.substr(scope_end + 1)));
+  };
+  Number begin = 1;
+  for (const IndexFilePtr& file : saved.files) {
+    VECTRON_ASSIGN_OR_RETURN(const SegmentPtr segment, Segment::Open(file, nullptr));
+    if (segment->end() > saved.cursor) return Corruption(file->path() + " is ahead of its index");
+    VECTRON_RETURN_IF_ERROR(
+        segment->Check(begin, ValuesOf(saved.definition), is_valid_term, on_progress));
+    begin = segment->end();
+  }
+  return OkStatus();
+}
+
 PostingsIndex::PostingsIndex(std::shared_ptr<IndexContext> context, const SavedIndex& saved)
     : Index(std::move(context), saved),
       values_(ValuesOf(saved.definition)),

@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -20,6 +21,9 @@ namespace vectron::index {
 // are files. Merging also drops dead numbers. A crash loses only the segments in memory.
 class PostingsIndex final : public Index {
  public:
+  // See CheckImportedFiles in index/factory.h.
+  static Status CheckFiles(const SavedIndex& saved, const std::function<Status()>& on_progress);
+
   PostingsIndex(std::shared_ptr<IndexContext> context, const SavedIndex& saved);
 
   Status Load(std::shared_ptr<const FieldVectors> vectors, const LiveNumbers& live) override;

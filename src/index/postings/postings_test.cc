@@ -44,6 +44,65 @@ TEST(NumberSetTest, HoldsUnsortedNumbersOfAnyDensity) {
   }
 }
 
+TEST(PostingListTest, AListThatPassesAsValidIsSafeToRead) {
+  Random random(4);
+  constexpr uint32_t kLast = 1 << 24;
+  size_t rejected_count = 0;
+  for (const PostingValues values :
+       {PostingValues::kNone, PostingValues::kWeights, PostingValues::kFrequencies}) {
+    for (const auto& [count, gap] : {std::pair(1, 1), {40, 9}, {300, 1}, {300, 3}, {300, 5'000}}) {
+      std::vector<Posting> postings;
+      for (int i = 1; i <= count; ++i)
+        postings.push_back(
+            {static_cast<uint32_t>(i * gap), values == PostingValues::kNone ? 0u : 257u});
+      std::string bytes;
+      PostingList::Encode(values, postings, &bytes);
+      ASSERT_TRUE(PostingList(bytes).IsValid(values, 1, kLast));
+      EXPECT_FALSE(PostingList(bytes).IsValid(values, 0, postings.back().low - 1));
+      for (int round = 0; round < 200; ++round) {
+        // Its exact size lets a sanitizer see a read beyond the end.
+        std::vector<char> forged(bytes.begin(), bytes.end() - (round % 10 == 0 ? 1 : 0));
+        const size_t span = std::min<size_t>(forged.size(), round % 2 == 0 ? 64 : SIZE_MAX);
+        forged[random.Below(span)] = static_cast<char>(random.Below(256));
+        const PostingList list({forged.data(), forged.size()});
+        if (!list.IsValid(values, 1, kLast)) {
+          ++rejected_count;
+          continue;
+        }
+        std::vector<Posting> read;
+        list.AppendPostings(&read);
+        ASSERT_EQ(read.size(), list.size());
+        for (size_t i = 0; i < read.size(); ++i)
+          ASSERT_TRUE(read[i].low > (i == 0 ? 0 : read[i - 1].low) && read[i].low <= kLast);
+      }
+    }
+  }
+  EXPECT_GT(rejected_count, 1'000u);
+}
+
+TEST(SegmentCheckTest, RejectsAForgedFileWithCorrectChecksums) {
+  const vectron::testing::TempDir dir;
+  std::string list;
+  PostingList::Encode(PostingValues::kNone, std::vector<Posting>{{5}}, &list);
+  const auto check = [&](const std::vector<std::pair<std::string, std::string>>& terms,
+                         Number begin) {
+    const auto file = std::make_shared<IndexFile>(dir.Join("segment"));
+    SegmentWriter writer(file, nullptr, &SystemRuntime());
+    for (const auto& [term, bytes] : terms) writer.Add(term, bytes);
+    EXPECT_TRUE(writer.Finish(NumberSet::Of({5}), 6).ok());
+    const auto is_valid_term = [](std::string_view term) { return term != "bad"; };
+    return ReasonOf(
+        Segment::Open(file, nullptr).value()->Check(begin, PostingValues::kNone, is_valid_term, [] {
+          return OkStatus();
+        }));
+  };
+  EXPECT_EQ(check({{"a", list}, {"b", list}}, 1), Reason::kNone);
+  EXPECT_EQ(check({{"b", list}, {"a", list}}, 1), Reason::kCorruption);
+  EXPECT_EQ(check({{"bad", list}}, 1), Reason::kCorruption);
+  EXPECT_EQ(check({{"a", "\1 not a bitmap"}}, 1), Reason::kCorruption);
+  EXPECT_EQ(check({{"a", list}}, 6), Reason::kCorruption);
+}
+
 TEST(LiveNumbersTest, EveryVersionKeepsItsMembers) {
   Random random(1);
   std::vector<std::pair<LiveNumbers, std::set<Number>>> versions;

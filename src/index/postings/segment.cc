@@ -19,13 +19,31 @@ constexpr uint32_t kSegmentFormat = 1;
 constexpr size_t kPageBytes = 8 << 10;
 constexpr size_t kWriteBytes = 256 << 10;
 
+// Splits an untrusted page into its terms and lists, as TermCursor::Part does. Returns no parts if
+// it is malformed.
+std::vector<std::string_view> SplitPage(std::string_view page) {
+  constexpr size_t kWordBytes = sizeof(uint32_t);
+  if (page.size() < kWordBytes) return {};
+  const size_t count = LoadUnaligned<uint32_t>(page.data() + page.size() - kWordBytes);
+  if ((2 * count + 2) * kWordBytes > page.size()) return {};
+  const size_t offsets_at = page.size() - (2 * count + 2) * kWordBytes;
+  std::vector<std::string_view> parts;
+  for (size_t i = 0; i < 2 * count; ++i) {
+    const auto begin = LoadUnaligned<uint32_t>(page.data() + offsets_at + i * kWordBytes);
+    const auto end = LoadUnaligned<uint32_t>(page.data() + offsets_at + (i + 1) * kWordBytes);
+    if (begin > end || end > offsets_at) return {};
+    parts.push_back(page.substr(begin, end - begin));
+  }
+  return parts;
+}
+
 }  // namespace
 
 StatusOr<SegmentPtr> Segment::Open(IndexFilePtr file, std::shared_ptr<PageCache> cache) {
   VECTRON_ASSIGN_OR_RETURN(const IndexFileReader::Directory directory,
                            IndexFileReader(*file).ReadDirectory(kSegmentMagic, kSegmentFormat));
   const std::shared_ptr<Segment> segment(new Segment());
-  if (!segment->DecodeDirectory(directory.bytes))
+  if (!segment->DecodeDirectory(directory.bytes, directory.offset))
     return Corruption(file->path() + " has an invalid directory");
   segment->file_ = std::move(file);
   segment->cache_ = std::move(cache);
@@ -54,7 +72,7 @@ std::string Segment::EncodeDirectory() const {
   return bytes;
 }
 
-bool Segment::DecodeDirectory(std::string_view bytes) {
+bool Segment::DecodeDirectory(std::string_view bytes, uint64_t page_bytes) {
   const auto take = [&bytes](uint64_t* number) {
     if (bytes.size() < sizeof(*number)) return false;
     *number = LoadUnaligned<uint64_t>(bytes.data());
@@ -68,7 +86,7 @@ bool Segment::DecodeDirectory(std::string_view bytes) {
   for (Page& page : pages_) {
     uint64_t term_bytes = 0;
     if (!take(&page.size_bytes) || !take(&page.checksum) || !take(&term_bytes) ||
-        term_bytes > bytes.size()) {
+        term_bytes > bytes.size() || page.size_bytes > page_bytes - offset) {
       return false;
     }
     page.last_term = bytes.substr(0, term_bytes);
@@ -114,6 +132,33 @@ Status Segment::damage() const {
 StatusOr<size_t> Segment::VerifyPage(size_t number) const {
   VECTRON_ASSIGN_OR_RETURN(const PagePtr page, ReadPage(number));
   return page->size();
+}
+
+Status Segment::Check(Number begin, PostingValues values,
+                      const std::function<bool(std::string_view term)>& is_valid_term,
+                      const std::function<Status()>& on_progress) const {
+  const auto malformed = [this] { return Corruption(file_->path() + " is malformed"); };
+  if (end_ <= begin) return malformed();
+  const uint32_t first = RangeOf(begin) == range() ? LowOf(begin) : 0;
+  const uint32_t last = LowOf(end_ - 1);
+  const Roaring* const lows = members_.Lows(range());
+  if (lows != nullptr && !IsValidBitmap(*lows, first, last)) return malformed();
+  std::string previous;
+  for (size_t number = 0; number < pages_.size(); ++number) {
+    VECTRON_RETURN_IF_ERROR(on_progress());
+    VECTRON_ASSIGN_OR_RETURN(const PagePtr page, ReadPage(number));
+    const std::vector<std::string_view> parts = SplitPage(*page);
+    for (size_t i = 0; i < parts.size(); i += 2) {
+      if (parts[i] <= previous || !is_valid_term(parts[i]) ||
+          !PostingList(parts[i + 1]).IsValid(values, first, last)) {
+        return malformed();
+      }
+      previous = parts[i];
+    }
+    if (parts.empty() || pages_[number].last_term != previous.substr(0, kKeptTermBytesMax))
+      return malformed();
+  }
+  return OkStatus();
 }
 
 void TermCursor::Load(size_t page_number) {

@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -51,6 +52,11 @@ class Segment {
   size_t page_count() const { return pages_.size(); }
   // Reads a page from the file and verifies it. Returns its size.
   StatusOr<size_t> VerifyPage(size_t number) const;
+  // Reads an untrusted file, whose checksums prove nothing. Returns CORRUPTION unless it is well
+  // formed and has only numbers from `begin` on. An error of `on_progress` stops it.
+  Status Check(Number begin, PostingValues values,
+               const std::function<bool(std::string_view term)>& is_valid_term,
+               const std::function<Status()>& on_progress) const;
 
  private:
   friend class SegmentWriter;
@@ -68,7 +74,7 @@ class Segment {
 
   Segment() = default;
   std::string EncodeDirectory() const;
-  bool DecodeDirectory(std::string_view bytes);
+  bool DecodeDirectory(std::string_view bytes, uint64_t page_bytes);
   void CountBytes();
   StatusOr<PagePtr> ReadPage(size_t number) const;
 

@@ -104,6 +104,27 @@ std::string ValueTerm(ValueTag tag, uint64_t ordinal) {
   return term;
 }
 
+bool IsValueTerm(std::string_view term) {
+  if (term.empty()) return false;
+  switch (static_cast<ValueTag>(term.front())) {
+    case ValueTag::kBoolean:
+    case ValueTag::kCount:
+    case ValueTag::kDouble:
+    case ValueTag::kInteger:
+    case ValueTag::kLargeInteger:
+    case ValueTag::kTime:
+      return term.size() == 1 + sizeof(uint64_t);
+    case ValueTag::kLocation:
+      return term.size() == 1 + sizeof(uint16_t) + 2 * sizeof(uint64_t);
+    case ValueTag::kNull:
+    case ValueTag::kOther:
+    case ValueTag::kString:
+    case ValueTag::kUuidVariant:
+      return true;
+  }
+  return false;
+}
+
 uint16_t StripOf(double lat) {
   // A strip spans 3.5 km, about the size of the area in a typical proximity search.
   constexpr double kStripsPerDegree = 32;

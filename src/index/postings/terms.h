@@ -69,6 +69,8 @@ uint64_t LastOrdinalOf(std::string_view term);
 
 std::string ValueTerm(ValueTag tag, std::string_view value = {});
 std::string ValueTerm(ValueTag tag, uint64_t ordinal);
+// Whether `term`, which has no scope, has the size that its ValueTag requires.
+bool IsValueTerm(std::string_view term);
 
 // Locations are grouped into strips by latitude, and sorted by longitude within a strip.
 uint16_t StripOf(double lat);

@@ -146,16 +146,26 @@ Status CopyIndexes(std::vector<SavedIndex> indexes, const std::string& dir) {
   return WriteFileAtomically(ManifestPath(dir), EncodeManifest(indexes));
 }
 
-Status PrepareForRenumbering(const std::string& dir) {
-  StatusOr<internal::SavedIndexes> manifest = ReadManifest(dir, UINT64_MAX);
-  if (!manifest.ok() || manifest->indexes().empty()) return storage::RemoveTree(ManifestPath(dir));
-  internal::SavedIndexes kept;
-  for (internal::SavedIndex& entry : *manifest->mutable_indexes()) {
-    entry.set_cursor(1);
-    if (index::SurvivesRenumbering(entry.definition())) *kept.add_indexes() = entry;
+Status RemoveInvalidIndexes(const std::string& dir, uint64_t end,
+                            const std::function<Status()>& on_progress) {
+  IndexDirectory directory(dir);
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<SavedIndex> indexes, directory.Open(end));
+  std::vector<SavedIndex> valid;
+  for (const SavedIndex& saved : indexes) {
+    const Status checked = index::CheckImportedFiles(saved, on_progress);
+    if (checked.ok()) {
+      valid.push_back(saved);
+      continue;
+    }
+    const Reason reason = ReasonOf(checked);
+    if (reason != Reason::kCorruption && reason != Reason::kIncompatibleFormat) return checked;
+    VECTRON_LOG_WARN("{}; building the index again", checked.ToString());
   }
-  return WriteFileAtomically(ManifestPath(dir), WrapWithChecksum(kManifestMagic, kManifestFormat,
-                                                                 kept.SerializeAsString()));
+  return valid.size() == indexes.size() ? OkStatus() : directory.Save(std::move(valid));
+}
+
+Status RemoveIndexManifest(const std::string& dir) {
+  return storage::RemoveTree(ManifestPath(dir));
 }
 
 }  // namespace vectron::shard

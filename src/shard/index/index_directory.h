@@ -2,6 +2,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -56,8 +57,11 @@ inline std::string IndexDirOf(const std::string& state_dir) { return state_dir +
 // out an index whose files cannot be read.
 Status CopyIndexes(std::vector<SavedIndex> indexes, const std::string& dir);
 
-// Prepares the index directory `dir` for a store whose points have all got new numbers. Removes the
-// indexes from its manifest that cannot survive that (index::SurvivesRenumbering).
-Status PrepareForRenumbering(const std::string& dir);
+// Checks the untrusted index directory `dir` of a store whose next number is `end`, and removes the
+// indexes that must not be used. An error of `on_progress` stops it.
+Status RemoveInvalidIndexes(const std::string& dir, uint64_t end,
+                            const std::function<Status()>& on_progress);
+// Removes the manifest of the index directory `dir`, so that none of its indexes is used.
+Status RemoveIndexManifest(const std::string& dir);
 
 }  // namespace vectron::shard

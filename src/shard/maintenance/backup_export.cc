@@ -23,7 +23,7 @@ Status VerifyStoreFiles(const ShardState& state, const ExportChecks& checks) {
 StatusOr<StateHash> ExportSnapshot(const Shard& shard, const std::string& dir,
                                    const ExportChecks& checks) {
   VECTRON_ASSIGN_OR_RETURN(const auto state, shard.Load(Residency::kStoreOpen));
-  const SnapshotOptions options{.is_for_backup = true, .is_verified = checks.is_verified};
+  const SnapshotOptions options{.is_verified = checks.is_verified};
   VECTRON_ASSIGN_OR_RETURN(const StateHash hash, WriteSnapshot(*state, dir, options));
   VECTRON_RETURN_IF_ERROR(VerifyStoreFiles(*state, checks));
   return hash;

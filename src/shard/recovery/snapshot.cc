@@ -8,7 +8,6 @@
 
 #include "base/atomic_file.h"
 #include "base/logging.h"
-#include "index/factory.h"
 #include "shard/state/index_stats.h"
 #include "shard/state/indexer.h"
 #include "storage/file.h"
@@ -20,14 +19,6 @@ namespace {
 
 // Holds the memory that the indexes took, in bytes, as a decimal number.
 constexpr char kIndexBytesFile[] = "/INDEX_BYTES";
-
-// Returns true if a snapshot file may be modified after it is installed.
-bool IsMutableFile(const std::string& name) {
-  constexpr std::string_view kImmutableSuffixes[] = {".sst", ".blob", ".vectors", ".postings",
-                                                     ".ivf"};
-  return std::none_of(std::begin(kImmutableSuffixes), std::end(kImmutableSuffixes),
-                      [&](std::string_view suffix) { return name.ends_with(suffix); });
-}
 
 // A receiver rebuilds an index whose files are damaged, but a file that cannot be read would make
 // every transfer fail.
@@ -42,6 +33,13 @@ Status ReadThrough(const std::string& path) {
 }
 
 }  // namespace
+
+bool IsMutableFile(const std::string& name) {
+  constexpr std::string_view kImmutableSuffixes[] = {".sst", ".blob", ".vectors", ".postings",
+                                                     ".ivf"};
+  return std::none_of(std::begin(kImmutableSuffixes), std::end(kImmutableSuffixes),
+                      [&](std::string_view suffix) { return name.ends_with(suffix); });
+}
 
 StatusOr<StateHash> WriteSnapshot(ShardState& state, const std::string& dir,
                                   const SnapshotOptions& options) {
@@ -59,7 +57,6 @@ Status BeginSnapshot(ShardState& state, const std::string& dir, const SnapshotOp
   // Listed before the store is copied, so that they are not ahead of it.
   std::vector<SavedIndex> indexes = state.indexes.context().directory.saved();
   std::erase_if(indexes, [&options](const SavedIndex& saved) {
-    if (options.is_for_backup && !index::SurvivesRenumbering(saved.definition)) return true;
     Status status;
     for (const IndexFilePtr& file : saved.files) {
       if (!options.is_verified(file->path())) status.Update(ReadThrough(file->path()));

@@ -13,9 +13,10 @@ namespace vectron::shard {
 // A snapshot is a state directory whose files are hard links where possible. All large files are
 // immutable, so two snapshots of a shard share those that no write has replaced.
 
+// Returns whether the file with this name may be modified after the snapshot is installed.
+bool IsMutableFile(const std::string& name);
+
 struct SnapshotOptions {
-  // Leaves out the indexes that a restore cannot use, because it gives all points new numbers.
-  bool is_for_backup = false;
   // Returns whether an earlier snapshot has read the file at this path without an error.
   std::function<bool(const std::string& path)> is_verified = [](const auto&) { return false; };
 };

@@ -1,6 +1,7 @@
 #include "shard/recovery/snapshot_store.h"
 
 #include <fmt/format.h>
+#include <xxhash.h>
 
 #include <algorithm>
 #include <cmath>
@@ -21,6 +22,8 @@ namespace {
 // Highest Raft log index accepted in an imported snapshot. It is low enough that the index cannot
 // overflow as more entries are appended.
 constexpr LogIndex kImportedIndexMax{uint64_t{1} << 56};
+// Likewise for the points' numbers, of which an IVF list stores 48 bits.
+constexpr Number kImportedNumberMax = Number{1} << 46;
 // Imported payloads are checked against the highest limits that a server can be configured with.
 constexpr JsonLimits kImportedPayloadLimits{std::numeric_limits<size_t>::max(), kPayloadDepthMax};
 
@@ -31,12 +34,13 @@ bool MatchesCollection(const ShardDescriptor& stored, const ShardDescriptor& exp
 
 // The read path assumes that stored vectors are valid, because the write path validates them.
 // Imported vectors bypass the write path, so they are validated here.
-Status CheckStoredVectors(const Store& store) {
+Status CheckStoredVectors(const Store& store, const std::function<Status()>& on_entry) {
   storage::IterateOptions options;
   options.read.fill_cache = false;
   options.readahead_bytes = 1 << 20;
   const auto it = store.database().NewIterator(Store::kVectors, std::move(options));
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
+    VECTRON_RETURN_IF_ERROR(on_entry());
     const size_t field_number =
         it->key().empty() ? store.schema().size() : static_cast<unsigned char>(it->key().front());
     if (field_number >= store.schema().size() ||
@@ -51,6 +55,38 @@ Status CheckStoredVectors(const Store& store) {
     }
   }
   return it->status();
+}
+
+uint64_t HashOfNumber(Number number, std::string_view key) {
+  return XXH3_64bits_withSeed(key.data(), key.size(), number);
+}
+
+// Checks that the map from numbers to keys, its inverse and the bitmap of the live numbers agree,
+// and that they have the keys of the points. `key_sum` is the sum of HashOfNumber(0, key) of those.
+Status CheckNumbers(const Store& store, const StoreState& state, uint64_t key_sum,
+                    const std::function<Status()>& on_entry) {
+  const NumberReader reader(&store);
+  VECTRON_ASSIGN_OR_RETURN(const LiveNumbers live, reader.ReadLive(state));
+  uint64_t pair_sum = 0;
+  uint64_t count = 0;
+  Status status;
+  VECTRON_RETURN_IF_ERROR(
+      reader.ForEachByNumber(0, UINT64_MAX, [&](Number number, std::string_view key) {
+        pair_sum += HashOfNumber(number, key);
+        ++count;
+        status = number > 0 && live.Contains(number) ? on_entry() : MissingRecordError(store);
+        return status.ok();
+      }));
+  VECTRON_RETURN_IF_ERROR(status);
+  VECTRON_RETURN_IF_ERROR(reader.ForEachByKey("", "", [&](Number number, std::string_view key) {
+    pair_sum -= HashOfNumber(number, key);
+    key_sum -= HashOfNumber(0, key);
+    status = on_entry();
+    return status.ok();
+  }));
+  VECTRON_RETURN_IF_ERROR(status);
+  const bool agrees = pair_sum == 0 && key_sum == 0 && count == state.hash.point_count;
+  return agrees ? OkStatus() : MissingRecordError(store);
 }
 
 // Stores `state`, and removes what concerns only the clients and the reshardings of the original.
@@ -83,10 +119,10 @@ StatusOr<std::unique_ptr<SnapshotStore>> SnapshotStore::Open(
   return std::unique_ptr<SnapshotStore>(new SnapshotStore(dir, std::move(store)));
 }
 
-Status SnapshotStore::PrepareForImport() {
+Status SnapshotStore::PrepareForImport(const std::function<Status()>& on_progress) {
   VECTRON_ASSIGN_OR_RETURN(StoreState state, store_->ReadState());
   if (state.applied() == LogIndex() || state.applied() > kImportedIndexMax ||
-      state.totals.next_number > kImportedIndexMax.value()) {
+      state.totals.next_number == 0 || state.totals.next_number > kImportedNumberMax) {
     return Corruption(fmt::format("the shard's log index {} is invalid", state.applied().value()));
   }
   for (const FieldNumberState& field_state : store_->descriptor()->field_states) {
@@ -96,25 +132,38 @@ Status SnapshotStore::PrepareForImport() {
       return Corruption("a vector field was added or removed at an invalid log index");
     }
   }
-  VECTRON_RETURN_IF_ERROR(
-      ForEachRecord([&](const PointId& id, std::string_view, const RecordView& record) {
-        const bool is_valid = record.header.version <= state.applied().value() &&
-                              (record.payload.empty() ||
-                               ValidateJsonObject(record.payload, kImportedPayloadLimits).ok());
-        if (is_valid) return OkStatus();
-        return Corruption(fmt::format("point {} has an invalid version or payload", id.ToString()));
-      }));
-  VECTRON_RETURN_IF_ERROR(CheckStoredVectors(*store_));
+  const std::function<Status()> on_entry = [&on_progress, count = uint64_t{0}]() mutable {
+    return count++ % kRecordsPerRead == 0 ? on_progress() : OkStatus();
+  };
+  PointTotals totals{.next_number = state.totals.next_number};
+  uint64_t key_sum = 0;
+  VECTRON_RETURN_IF_ERROR(ForEachRecord([&](const PointId& id, std::string_view key,
+                                            const RecordView& record) -> Status {
+    if (record.header.version > state.applied().value() ||
+        !(record.payload.empty() ||
+          ValidateJsonObject(record.payload, kImportedPayloadLimits).ok())) {
+      return Corruption(fmt::format("point {} has an invalid version or payload", id.ToString()));
+    }
+    VECTRON_ASSIGN_OR_RETURN(const uint32_t bytes,
+                             ReadExactVectorBytes(*store_, key, record.header, nullptr));
+    totals.Count(LiveHeader(record.header, store_->schema()), bytes, 1);
+    key_sum += HashOfNumber(0, key);
+    return on_entry();
+  }));
+  VECTRON_RETURN_IF_ERROR(CheckStoredVectors(*store_, on_entry));
+  if (!store_->lacks_numbers())
+    VECTRON_RETURN_IF_ERROR(CheckNumbers(*store_, state, key_sum, on_entry));
+  state.totals = totals;
   state.fence = {};
   state.last_write = {};
   storage::WriteBatch batch(store_->database());
   DetachFromOriginal(std::move(state), &batch);
-  VECTRON_RETURN_IF_ERROR(
-      TenantTable(store_.get()).Recount([] { return OkStatus(); }, &batch).status());
+  VECTRON_RETURN_IF_ERROR(TenantTable(store_.get()).Recount(on_progress, &batch).status());
   VECTRON_RETURN_IF_ERROR(store_->database().Write(batch));
-  // Neither the numbers nor the postings are validated, so they are made again.
-  VECTRON_RETURN_IF_ERROR(NumberPointsAfresh(*store_));
-  return PrepareForRenumbering(IndexDirOf(dir_));
+  VECTRON_RETURN_IF_ERROR(store_->database().Flush());
+  // A store of version 1.0 gets its numbers when it is opened, so no index can refer to them yet.
+  if (store_->lacks_numbers()) return RemoveIndexManifest(IndexDirOf(dir_));
+  return RemoveInvalidIndexes(IndexDirOf(dir_), totals.next_number, on_progress);
 }
 
 Status SnapshotStore::PrepareForClone() {

@@ -31,12 +31,14 @@ class SnapshotStore {
       std::shared_ptr<storage::SharedResources> resources);
   ~SnapshotStore();
 
-  // Validates the points' ids, payloads and vectors. Then durably removes the state that applies
-  // only to the original shard: the minimum metadata version for requests (model/fence.h), the
-  // sessions that deduplicate retried writes, and its part in reshardings. Keeps the applied Raft
-  // log index, because the stored versions of points and id sets are log indexes, and later writes
-  // must get higher ones.
-  Status PrepareForImport();
+  // Validates the points' ids, numbers, payloads and vectors, and removes the indexes whose files
+  // are invalid. Then durably removes the state that applies only to the original shard: the
+  // minimum metadata version for requests (model/fence.h), the sessions that deduplicate retried
+  // writes, and its part in reshardings. Keeps the applied Raft log index, because the stored
+  // versions of points and id sets are log indexes, and later writes must get higher ones.
+  //
+  // Calls `on_progress` regularly, and stops if that returns an error.
+  Status PrepareForImport(const std::function<Status()>& on_progress = [] { return OkStatus(); });
   // For a snapshot that this node has written, and that therefore needs no validation. Durably
   // removes the sessions and the shard's part in reshardings, and keeps all else.
   Status PrepareForClone();

@@ -63,6 +63,30 @@ TEST_F(SnapshotStoreTest, RejectsAStoredVectorThatIsNotFinite) {
   EXPECT_THAT(status.ToString(), ::testing::HasSubstr("not finite"));
 }
 
+TEST_F(SnapshotStoreTest, RejectsNumbersThatDoNotMatchThePoints) {
+  // Each tag has one of the store's three views of the numbers.
+  for (const std::string tag : {"I", "L", "N"}) {
+    std::filesystem::remove_all(snapshot_);
+    ASSERT_EQ(shard_->SaveSnapshot(snapshot_).status(), OkStatus());
+    {
+      Store::Options options;
+      options.dir = snapshot_ + "/store";
+      options.write_buffer_bytes = 1 << 20;
+      const std::unique_ptr<Store> store = Store::Open(options, resources_).value();
+      const auto it = store->database().NewIterator(Store::kNumbers, KeysWithPrefix(tag, nullptr));
+      it->SeekToFirst();
+      ASSERT_TRUE(it->Valid());
+      std::string value(it->value());
+      tag == "L" ? value.front() ^= 3 : value.back() ^= 3;
+      storage::WriteBatch batch(store->database());
+      batch.Put(Store::kNumbers, it->key(), value);
+      ASSERT_EQ(store->database().Write(batch), OkStatus());
+      ASSERT_EQ(store->database().Flush(), OkStatus());
+    }
+    EXPECT_EQ(ReasonOf(PrepareForImport()), Reason::kCorruption) << tag;
+  }
+}
+
 TEST_F(SnapshotStoreTest, RejectsAPayloadThatExceedsTheNestingLimit) {
   const std::string payload = "{\"a\":" + std::string(2 * kPayloadDepthMax, '[') +
                               std::string(2 * kPayloadDepthMax, ']') + "}";
