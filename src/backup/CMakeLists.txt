@@ -22,10 +22,14 @@ vectron_library(vectron_backup
     restore_backup.cc
     retention.cc
     s3_store.cc
+    shard_copier.cc
     snapshots.cc
     staging_collection.cc
     streams.cc
     target_lock.cc
+    transfer_meter.cc
+    unfinished_uploads.cc
+    worker_targets.cc
   DEPS vectron_model
   PRIVATE_DEPS vectron_archive vectron_net_http vectron_pugixml vectron_sodium
                vectron_catalog_proto vectron_cluster vectron_proto_internal

@@ -19,6 +19,8 @@
 #include "backup/snapshots.h"
 #include "backup/staging_collection.h"
 #include "backup/streams.h"
+#include "backup/transfer_meter.h"
+#include "backup/worker_targets.h"
 #include "base/logging.h"
 #include "base/periodic_task.h"
 #include "base/sha256.h"
@@ -26,8 +28,6 @@
 
 namespace vectron::backup {
 namespace {
-
-using Repositories = std::map<std::string, std::shared_ptr<Repository>>;
 
 class RepositoryImport final : public BackupImport {
  public:
@@ -57,8 +57,9 @@ class RepositoryImport final : public BackupImport {
 
 // Runs `read` under a shared lock, so that the files of the backup `name` remain even if retention
 // or an operator deletes it meanwhile. A target that is read-only or full is read without the lock.
+// `read` receives the key of the lock, or an empty string.
 Status ReadUnderLock(const std::string& name, Repository* repository, Job* job,
-                     const std::function<Status()>& read) {
+                     const std::function<Status(const std::string& lock_key)>& read) {
   VECTRON_RETURN_IF_ERROR(repository->ReadManifest(name).status());
   const auto lock = repository->LockShared([job] { return job->CheckCancelled(); });
   VECTRON_RETURN_IF_ERROR(job->CheckCancelled());
@@ -66,7 +67,7 @@ Status ReadUnderLock(const std::string& name, Repository* repository, Job* job,
     job->Warn("reading without a lock, so do not delete the backup meanwhile: " +
               std::string(lock.status().message()));
   }
-  return read();
+  return read(lock.ok() ? (*lock)->key() : "");
 }
 
 // Reads every file of the backup, even after finding a corrupt one.
@@ -167,6 +168,7 @@ class BackupEngineImpl final : public BackupEngine {
       : options_(std::move(options)),
         repositories_(std::move(repositories)),
         runtime_(*runtime),
+        meter_(options_.bytes_per_second_max, runtime, metrics),
         last_success_gauges_(prometheus::BuildGauge()
                                  .Name("vectron_backup_last_success_timestamp_seconds")
                                  .Help("The oldest of the collections' newest good backups in the "
@@ -174,8 +176,14 @@ class BackupEngineImpl final : public BackupEngine {
                                  .Register(*metrics)),
         jobs_(runtime, metrics) {
     for (const auto& [name, url] : options_.targets) last_success_gauges_.Add({{"target", name}});
+    for (const auto& [name, repository] : repositories_) {
+      repository->set_meter(&meter_);
+      repository->SetUrl(UrlOf(name));
+    }
   }
   ~BackupEngineImpl() override { Stop(); }
+
+  cluster::TargetAccess* target_access() override { return &worker_targets_; }
 
   void Start(ClusterAccess cluster) override {
     cluster_ = std::move(cluster);
@@ -221,7 +229,8 @@ class BackupEngineImpl final : public BackupEngine {
       VECTRON_RETURN_IF_ERROR(ValidateCollectionName(name));
     }
     const auto run = [this, options, repository](Job* job) {
-      Status status = CreateBackup(options, cluster_, repository.get(), job);
+      Status status = CreateBackup(options, cluster_, CopyOptionsOf(options.backup.target),
+                                   repository.get(), job);
       if (status.ok() && options.keep_count > 0) {
         const Status retention =
             ApplyRetention(options.backup.name, options.keep_count, repository.get(), job);
@@ -243,9 +252,13 @@ class BackupEngineImpl final : public BackupEngine {
       if (!name->empty()) VECTRON_RETURN_IF_ERROR(ValidateNewCollectionName(*name));
     }
     const auto run = [this, options, repository](Job* job) {
-      return ReadUnderLock(options.backup.name, repository.get(), job, [&] {
-        return RestoreBackup(options, cluster_, options_.lease, repository.get(), job);
-      });
+      return ReadUnderLock(options.backup.name, repository.get(), job,
+                           [&](const std::string& lock_key) {
+                             CopyOptions copy_options = CopyOptionsOf(options.backup.target);
+                             copy_options.target.lock_key = lock_key;
+                             return RestoreBackup(options, cluster_, std::move(copy_options),
+                                                  options_.lease, repository.get(), job);
+                           });
     };
     std::string details;
     if (!options.collection.empty()) details += ", collection " + options.collection;
@@ -257,7 +270,7 @@ class BackupEngineImpl final : public BackupEngine {
   StatusOr<JobInfo> Verify(BackupRef backup, Callback<JobInfo> done) override {
     VECTRON_ASSIGN_OR_RETURN(const auto repository, Resolve(&backup));
     const auto run = [this, backup, repository](Job* job) {
-      Status status = ReadUnderLock(backup.name, repository.get(), job, [&] {
+      Status status = ReadUnderLock(backup.name, repository.get(), job, [&](const std::string&) {
         return VerifyBackup(backup.name, repository.get(), job);
       });
       UpdateLastSuccess(backup.target);
@@ -354,7 +367,10 @@ class BackupEngineImpl final : public BackupEngine {
     if (options_.allows_urls && !IsPortableFileName(name)) {
       // It is opened anew for each request, so it has no metric and no periodic garbage collection.
       VECTRON_ASSIGN_OR_RETURN(auto store, OpenObjectStore(&runtime_, name, ""));
-      return std::make_shared<Repository>(name, std::move(store), &runtime_, options_.lease);
+      auto repository =
+          std::make_shared<Repository>(name, std::move(store), &runtime_, options_.lease);
+      repository->set_meter(&meter_);
+      return repository;
     }
     return InvalidArgument(fmt::format(
         "this node has no backup target {}; the configured targets (--backup-target) are [{}]",
@@ -378,6 +394,19 @@ class BackupEngineImpl final : public BackupEngine {
   StatusOr<std::shared_ptr<Repository>> Resolve(BackupRef* backup) const {
     if (backup->target.empty()) backup->target = kDefaultTarget;
     return FindTargetOf(*backup);
+  }
+
+  const std::string& UrlOf(const std::string& target) const {
+    const auto found = options_.targets.find(target);
+    return found != options_.targets.end() ? found->second : options_.default_dir;
+  }
+
+  CopyOptions CopyOptionsOf(const std::string& target) const {
+    // Workers do not get a URL that a client has sent.
+    if (!repositories_.contains(target)) return {.relay_count_max = options_.stream_count};
+    return {.target = {target, repositories_.at(target)->fingerprint(), ""},
+            .is_target_shared = UrlOf(target).starts_with("s3://"),
+            .relay_count_max = options_.stream_count};
   }
 
   std::string GenerateBackupName() const {
@@ -421,6 +450,8 @@ class BackupEngineImpl final : public BackupEngine {
   const EngineOptions options_;
   const Repositories repositories_;
   Runtime& runtime_;
+  mutable TransferMeter meter_;
+  WorkerTargets worker_targets_{&repositories_, options_.stream_count};
   std::atomic<State> state_{State::kStarting};
   ClusterAccess cluster_;  // Constant once the state is kServing.
   prometheus::Family<prometheus::Gauge>& last_success_gauges_;

@@ -29,6 +29,9 @@ struct EngineOptions {
   // How often each target is checked for unreferenced files left by a failed job or a crash, and
   // for backups that other nodes have made.
   std::chrono::milliseconds gc_period{600'000};
+  // Limit the rate and the number of the files that this node copies to and from all targets.
+  uint64_t bytes_per_second_max = 0;  // 0 means no limit.
+  int stream_count = 4;
 };
 
 // The BackupService of a node. Start and Stop must be called from one thread.
@@ -38,6 +41,9 @@ class BackupEngine : public BackupService {
   // engine.
   static StatusOr<std::unique_ptr<BackupEngine>> Open(const EngineOptions& options,
                                                       Runtime* runtime, MetricsRegistry* metrics);
+
+  // For this node's worker, which may use it before Start and after Stop.
+  virtual cluster::TargetAccess* target_access() = 0;
 
   // Until this is called, requests fail with STARTING.
   virtual void Start(ClusterAccess cluster) = 0;

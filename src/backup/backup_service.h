@@ -79,7 +79,8 @@ struct JobInfo {
   int64_t finished_at_ms = 0;  // 0 until the job ends.
   uint64_t total_bytes = 0;    // In a kCreate job, this grows as shards are processed.
   uint64_t done_bytes = 0;
-  uint64_t reused_bytes = 0;  // The part of done_bytes that the target already had.
+  // The part of done_bytes that the target already had, or that an interrupted restore had copied.
+  uint64_t reused_bytes = 0;
   uint32_t total_shard_count = 0;
   uint32_t done_shard_count = 0;
   std::vector<std::string> collections;  // The collections backed up or restored so far.
@@ -124,8 +125,8 @@ class BackupImport {
   virtual Status Commit() = 0;
 };
 
-// Creates, restores and manages backups (ADR 61). Only the node that receives a request accesses
-// the target and tracks the job. Performs no authorization. Thread-safe.
+// Creates, restores and manages backups (ADR 61). Only the node that receives a request tracks
+// the job. Performs no authorization. Thread-safe.
 //
 // Errors of all methods: STARTING, SHUTTING_DOWN, and INVALID_ARGUMENT for an unknown target or an
 // invalid name. Methods that access a target can also return BACKUP_NOT_FOUND, CORRUPTION,

@@ -6,7 +6,9 @@
 #include <chrono>
 #include <map>
 #include <memory>
+#include <optional>
 #include <utility>
+#include <vector>
 
 #include "backup/archive.h"
 
@@ -17,8 +19,8 @@ namespace {
 // the progress to the job.
 class ExportedFile final : public ByteSource {
  public:
-  ExportedFile(ShardTransfer* transfer, const BackupFile* file, Job* job)
-      : transfer_(*transfer), file_(*file), job_(*job) {}
+  ExportedFile(ShardTransfer* transfer, const BackupFile* file, FileProgress* progress)
+      : transfer_(*transfer), file_(*file), progress_(*progress) {}
 
   StatusOr<size_t> Read(std::span<char> buffer) override {
     if (used_bytes_ == chunk_.size()) {
@@ -28,7 +30,7 @@ class ExportedFile final : public ByteSource {
       VECTRON_ASSIGN_OR_RETURN(chunk_, std::move(chunk));
       used_bytes_ = 0;
       offset_ += chunk_.size();
-      VECTRON_RETURN_IF_ERROR(job_.AddProgress(chunk_.size()));
+      VECTRON_RETURN_IF_ERROR(progress_.Reach(offset_));
     }
     const size_t count = chunk_.copy(buffer.data(), buffer.size(), used_bytes_);
     used_bytes_ += count;
@@ -40,7 +42,7 @@ class ExportedFile final : public ByteSource {
  private:
   ShardTransfer& transfer_;
   const BackupFile& file_;
-  Job& job_;
+  FileProgress& progress_;
   uint64_t offset_ = 0;  // File offset of the next chunk.
   std::string chunk_;
   size_t used_bytes_ = 0;
@@ -53,15 +55,27 @@ struct ShardExport {
   HashRange range;
 };
 
-// Always tries the replicas in the same order. Each replica has different files, so a backup can
-// reuse the previous backup's files only if both come from the same replica.
+// Returns the nodes that have the shard's data, always in the same order. Each replica has
+// different files, so a backup can reuse the previous backup's files only if both come from the
+// same replica. Different shards start with different nodes, to spread the work.
+std::vector<NodeId> ExportingNodesOf(const cluster::ShardInfo& shard) {
+  std::vector<NodeId> nodes;
+  for (const cluster::ShardReplica& replica : shard.replicas) {
+    if (replica.state != cluster::ReplicaState::kJoining) nodes.push_back(replica.node);
+  }
+  if (nodes.empty()) return nodes;
+  std::sort(nodes.begin(), nodes.end());
+  std::rotate(nodes.begin(),
+              nodes.begin() + static_cast<ptrdiff_t>(shard.id.value() % nodes.size()), nodes.end());
+  return nodes;
+}
+
 StatusOr<ShardExport> ExportFromAnyReplica(const ClusterAccess& cluster,
                                            const CollectionConfig& config,
                                            const cluster::ShardInfo& shard, Job* job) {
   Status error = MakeError(Reason::kUnavailable, "the shard has no replica with data");
-  for (const cluster::ShardReplica& replica : shard.replicas) {
-    if (replica.state == cluster::ReplicaState::kJoining) continue;
-    auto transfer = std::make_unique<ShardTransfer>(&cluster, job, replica.node, shard.id);
+  for (const NodeId node : ExportingNodesOf(shard)) {
+    auto transfer = std::make_unique<ShardTransfer>(&cluster, job, node, shard.id);
     StatusOr<cluster::FileTransferResponse> snapshot = transfer->Export(config);
     if (snapshot.ok()) return ShardExport{std::move(transfer), *std::move(snapshot), shard.range};
     error = snapshot.status();
@@ -108,58 +122,149 @@ StatusOr<ShardExport> ExportShard(const ClusterAccess& cluster,
   }
 }
 
-// Sets `*target_error` if the failure is the target's rather than the shard's.
-Status UploadShard(const ShardExport& exported, Repository::Writer* writer, Job* job,
-                   Status* target_error) {
-  const std::vector<BackupFile>& files = exported.snapshot.files;
-  job->Update([&](JobInfo& info) {
-    for (const BackupFile& file : files) info.total_bytes += file.size_bytes;
-  });
-  for (const BackupFile& file : files) {
-    VECTRON_ASSIGN_OR_RETURN(const bool is_stored,
-                             writer->HasIntact(file, [job] { return job->CheckCancelled(); }));
-    if (is_stored) {
-      VECTRON_RETURN_IF_ERROR(job->AddProgress(file.size_bytes));
-      job->Update([&](JobInfo& info) { info.reused_bytes += file.size_bytes; });
-      continue;
-    }
-    ExportedFile source(exported.transfer.get(), &file, job);
-    const Status added = writer->Add(file, &source);
-    // CORRUPTION means that the bytes from the worker do not match their hash.
-    if (!source.has_failed() && ReasonOf(added) != Reason::kCorruption) *target_error = added;
-    VECTRON_RETURN_IF_ERROR(added);
-  }
-  job->Update([](JobInfo& info) {
-    info.total_shard_count = std::max(info.total_shard_count, ++info.done_shard_count);
-  });
-  return OkStatus();
-}
+// Uploads the shards of one backup. Not thread-safe.
+class Uploader {
+ public:
+  Uploader(const ClusterAccess& cluster, CopyOptions options, Repository* repository,
+           Repository::Writer* writer, Job* job)
+      : cluster_(cluster),
+        repository_(*repository),
+        writer_(*writer),
+        job_(*job),
+        copier_(&cluster, job, std::move(options)) {}
 
-StatusOr<CollectionBackup> BackUpCollection(const ClusterAccess& cluster,
-                                            const cluster::CollectionInfo& info,
-                                            Repository::Writer* writer, Job* job,
-                                            Status* target_error) {
-  CollectionBackup backup{
-      {info.config, info.attributes}, info.payload_schema, info.aliases, {}, info.id};
-  // Go by hash, because shards may split and merge meanwhile.
-  std::vector<ShardBackup>& shards = backup.shards;
-  while (shards.empty() || shards.back().range.last != UINT64_MAX) {
-    const uint64_t hash = shards.empty() ? 0 : shards.back().range.last + 1;
-    const std::string shard_label =
-        fmt::format("shard {} of {} of '{}'", shards.size() + 1,
-                    std::max(info.shards.size(), shards.size() + 1), info.config.name);
-    job->SetPhase("taking a snapshot of " + shard_label);
-    VECTRON_ASSIGN_OR_RETURN(const ShardExport exported, ExportShard(cluster, info, hash, job));
-    if (exported.range.first != hash) {
-      shards.pop_back();  // The shard has taken over some of the previous one's hashes.
-      continue;
+  // Uploads the shards that `collections` list, on all nodes at once. Fails only if CheckTarget
+  // does.
+  Status UploadShards(const std::vector<const cluster::CollectionInfo*>& collections) {
+    std::vector<std::pair<const cluster::CollectionInfo*, uint64_t>> shards;
+    std::vector<NodeId> nodes;
+    for (const cluster::CollectionInfo* info : collections) {
+      for (const cluster::ShardInfo& shard : info->shards) {
+        const std::vector<NodeId> candidates = ExportingNodesOf(shard);
+        shards.emplace_back(info, shard.range.first);
+        nodes.push_back(candidates.empty() ? NodeId() : candidates.front());
+      }
     }
-    job->SetPhase("uploading " + shard_label);
-    VECTRON_RETURN_IF_ERROR(UploadShard(exported, writer, job, target_error));
-    shards.push_back({exported.range, exported.snapshot.point_count, exported.snapshot.files});
+    return copier_.ForEachShard(nodes, [&](size_t i) {
+      const auto [info, hash] = shards[i];
+      {
+        MutexLock lock(mutex_);
+        if (!failures_[info->id].ok()) return OkStatus();
+      }
+      StatusOr<std::optional<ShardBackup>> shard = UploadShard(*info, hash);
+      {
+        MutexLock lock(mutex_);
+        failures_[info->id].Update(shard.status());
+        if (shard.ok() && shard->has_value()) uploaded_[{info->id, hash}] = **std::move(shard);
+      }
+      return CheckTarget();
+    });
   }
-  return backup;
-}
+
+  // Call after UploadShards. Uploads what is missing because shards have split or merged meanwhile.
+  StatusOr<CollectionBackup> FinishCollection(const cluster::CollectionInfo& info) {
+    {
+      MutexLock lock(mutex_);
+      VECTRON_RETURN_IF_ERROR(failures_[info.id]);
+    }
+    CollectionBackup backup{
+        {info.config, info.attributes}, info.payload_schema, info.aliases, {}, info.id};
+    std::vector<ShardBackup>& shards = backup.shards;
+    while (shards.empty() || shards.back().range.last != UINT64_MAX) {
+      const uint64_t hash = shards.empty() ? 0 : shards.back().range.last + 1;
+      std::optional<ShardBackup> shard = TakeUploaded(info.id, hash);
+      if (!shard.has_value()) {
+        VECTRON_ASSIGN_OR_RETURN(shard, UploadShard(info, hash));
+      }
+      if (shard.has_value()) {
+        shards.push_back(*std::move(shard));
+      } else {
+        has_unused_shards_ = true;
+        shards.pop_back();  // The shard has taken over some of the previous one's hashes.
+      }
+    }
+    return backup;
+  }
+
+  // Returns the error if the target has failed, rather than a shard, or the job was cancelled.
+  Status CheckTarget() const {
+    VECTRON_RETURN_IF_ERROR(job_.CheckCancelled());
+    MutexLock lock(mutex_);
+    return target_error_;
+  }
+
+  bool has_unused_shards() const {
+    MutexLock lock(mutex_);
+    return has_unused_shards_ || !uploaded_.empty();
+  }
+
+ private:
+  using Step = cluster::FileTransferRequest::Step;
+
+  // Returns nullopt if no shard starts at `hash` any more.
+  StatusOr<std::optional<ShardBackup>> UploadShard(const cluster::CollectionInfo& info,
+                                                   uint64_t hash) {
+    VECTRON_ASSIGN_OR_RETURN(const ShardExport exported, ExportShard(cluster_, info, hash, &job_));
+    if (exported.range.first != hash) return std::optional<ShardBackup>();
+    ShardBackup shard{exported.range, exported.snapshot.point_count, exported.snapshot.files};
+    job_.Update([&](JobInfo& job) { job.total_bytes += shard.size_bytes(); });
+    VECTRON_RETURN_IF_ERROR(BlameTarget(writer_.BeginShard(cluster_.cluster_id, info.id, shard)));
+    VECTRON_RETURN_IF_ERROR(
+        copier_.ForEachFile(shard.files, [&](const BackupFile& file, FileProgress* progress) {
+          return UploadFile(exported.transfer.get(), file, progress);
+        }));
+    job_.Update([](JobInfo& job) {
+      job.total_shard_count = std::max(job.total_shard_count, ++job.done_shard_count);
+    });
+    return std::optional(std::move(shard));
+  }
+
+  Status UploadFile(ShardTransfer* transfer, const BackupFile& file, FileProgress* progress) {
+    const CancellationCheck check = [this] { return job_.CheckCancelled(); };
+    const auto verify = [&] {
+      return copier_.Copy(transfer, Step::kVerifyStored, file, progress,
+                          [&] { return repository_.VerifyFile(file, check); });
+    };
+    VECTRON_ASSIGN_OR_RETURN(const bool is_stored, writer_.HasIntact(file, check, verify));
+    if (is_stored) {
+      job_.AddReused(file.size_bytes);
+      return OkStatus();
+    }
+    VECTRON_RETURN_IF_ERROR(BlameTarget(writer_.lock().CheckLease()));
+    const auto relay = [&] {
+      ExportedFile source(transfer, &file, progress);
+      const Status put = repository_.PutFile(file, &source);
+      // CORRUPTION means that the bytes from the worker do not match their hash.
+      return source.has_failed() || ReasonOf(put) == Reason::kCorruption ? put : BlameTarget(put);
+    };
+    return writer_.AddWith(
+        file, [&] { return copier_.Copy(transfer, Step::kUpload, file, progress, relay); });
+  }
+
+  Status BlameTarget(Status status) {
+    MutexLock lock(mutex_);
+    target_error_.Update(status);
+    return status;
+  }
+
+  std::optional<ShardBackup> TakeUploaded(CollectionId collection, uint64_t hash) {
+    MutexLock lock(mutex_);
+    auto entry = uploaded_.extract({collection, hash});
+    return entry.empty() ? std::nullopt : std::optional(std::move(entry.mapped()));
+  }
+
+  const ClusterAccess& cluster_;
+  Repository& repository_;
+  Repository::Writer& writer_;
+  Job& job_;
+  ShardCopier copier_;
+  bool has_unused_shards_ = false;
+  mutable Mutex mutex_;
+  // By the start of the shard's hash range.
+  std::map<std::pair<CollectionId, uint64_t>, ShardBackup> uploaded_ ABSL_GUARDED_BY(mutex_);
+  std::map<CollectionId, Status> failures_ ABSL_GUARDED_BY(mutex_);
+  Status target_error_ ABSL_GUARDED_BY(mutex_);
+};
 
 using CollectionsByName = std::map<std::string, const cluster::CollectionInfo*>;
 
@@ -187,16 +292,18 @@ CollectionsByName SelectCollections(const cluster::ClusterMap& map,
 // Adds each collection to `manifest`, as backed up or as missing. Sets `*first_failure` to the
 // reason why the first missing one is missing. Fails if the target does, or the job is cancelled.
 Status BackUpCollections(const CollectionsByName& selected, const CreateOptions& options,
-                         const ClusterAccess& cluster, Repository::Writer* writer, Job* job,
-                         Manifest* manifest, Status* first_failure) {
+                         Uploader* uploader, Job* job, Manifest* manifest, Status* first_failure) {
+  std::vector<const cluster::CollectionInfo*> existing;
+  for (const auto& entry : selected) {
+    if (entry.second != nullptr) existing.push_back(entry.second);
+  }
+  job->SetPhase("uploading the shards");
+  VECTRON_RETURN_IF_ERROR(uploader->UploadShards(existing));
   for (const auto& entry : selected) {
     const std::string& name = entry.first;
-    Status target_error;
     StatusOr<CollectionBackup> backup = CollectionNotFound(name);
-    if (entry.second != nullptr)
-      backup = BackUpCollection(cluster, *entry.second, writer, job, &target_error);
-    VECTRON_RETURN_IF_ERROR(job->CheckCancelled());
-    VECTRON_RETURN_IF_ERROR(target_error);
+    if (entry.second != nullptr) backup = uploader->FinishCollection(*entry.second);
+    VECTRON_RETURN_IF_ERROR(uploader->CheckTarget());
     if (backup.ok()) {
       manifest->collections.push_back(*std::move(backup));
       job->Update([&](JobInfo& info) { info.collections.push_back(name); });
@@ -216,7 +323,7 @@ Status BackUpCollections(const CollectionsByName& selected, const CreateOptions&
 }  // namespace
 
 Status CreateBackup(const CreateOptions& options, const ClusterAccess& cluster,
-                    Repository* repository, Job* job) {
+                    CopyOptions copy_options, Repository* repository, Job* job) {
   Manifest manifest{0, options.label, {}, "", cluster.cluster_id};
   for (const int64_t time_ms : cluster.ClockCorrectionsMs())
     manifest.clock_corrected_at_ms = time_ms;
@@ -237,17 +344,21 @@ Status CreateBackup(const CreateOptions& options, const ClusterAccess& cluster,
       const std::unique_ptr<Repository::Writer> writer,
       repository->BeginWrite(options.backup.name, [job] { return job->CheckCancelled(); }));
   manifest.created_at_ms = writer->started_at_ms();
+  copy_options.target.lock_key = writer->lock().key();
+  Uploader uploader(cluster, std::move(copy_options), repository, writer.get(), job);
   Status failure;
-  const Status uploaded =
-      BackUpCollections(selected, options, cluster, writer.get(), job, &manifest, &failure);
+  const Status uploaded = BackUpCollections(selected, options, &uploader, job, &manifest, &failure);
+  if (ReasonOf(uploaded) == Reason::kDiskFull) writer->DiscardUnfinished().IgnoreError();
   for (const std::string& warning : writer->warnings()) job->Warn(warning);
   VECTRON_RETURN_IF_ERROR(uploaded);
   if (manifest.collections.empty()) VECTRON_RETURN_IF_ERROR(failure);
   if (!selected.empty() && !manifest.has_points() && options.keep_count > 0) {
     job->Warn("the backup has no points, so it replaces no backup that has any");
   }
-  // A collection that was left out may have uploaded some of its files.
-  if (manifest.collections.size() < selected.size()) repository->RequestGc();
+  // A collection that was left out may have uploaded some of its files, and so may a shard that was
+  // then merged.
+  if (manifest.collections.size() < selected.size() || uploader.has_unused_shards())
+    repository->RequestGc();
   if (options.compute_archive_hash) {
     job->SetPhase("computing the checksum");
     const auto open = [repository](const BackupFile& file) { return repository->OpenFile(file); };

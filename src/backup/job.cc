@@ -37,6 +37,11 @@ Status Job::AddProgress(uint64_t bytes) {
   return CheckCancelled();
 }
 
+void Job::AddReused(uint64_t bytes) {
+  MutexLock lock(mutex_);
+  info_.reused_bytes += bytes;
+}
+
 Status Job::CheckCancelled() const {
   return cancelled_ ? MakeError(Reason::kCancelled, "the job was cancelled") : OkStatus();
 }

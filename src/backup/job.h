@@ -18,7 +18,7 @@
 namespace vectron::backup {
 
 // Holds the progress and the cancellation flag of one job, such as a backup or a restore, and
-// provides cancellable waits. One thread runs the job, while others observe it. Thread-safe.
+// provides cancellable waits. Thread-safe.
 class Job : public std::enable_shared_from_this<Job> {
  public:
   Job(Runtime* runtime, JobInfo info) : runtime_(*runtime), info_(std::move(info)) {}
@@ -32,8 +32,16 @@ class Job : public std::enable_shared_from_this<Job> {
   void RecordChange(std::string change);
   // Adds to JobInfo::done_bytes, and then returns CheckCancelled().
   Status AddProgress(uint64_t bytes);
+  // Adds to JobInfo::reused_bytes.
+  void AddReused(uint64_t bytes);
 
   void Cancel() { cancelled_ = true; }
+  // Cancels the job because the node is stopping, and not because its result is unwanted.
+  void Interrupt() {
+    if (!cancelled_) is_interrupted_ = true;
+    Cancel();
+  }
+  bool is_interrupted() const { return is_interrupted_; }
   // Returns the cancellation flag, to pass to a call made through Await. The pointer stays valid
   // until that call completes, because the call's callback holds a reference to this Job.
   const std::atomic<bool>* cancelled() const { return &cancelled_; }
@@ -44,9 +52,10 @@ class Job : public std::enable_shared_from_this<Job> {
 
   // Runs `call(callback)`, which starts an asynchronous operation, and waits for the callback's
   // result. Returns CANCELLED without waiting further if the job is cancelled. Await has no
-  // timeout, so the operation must have its own deadline.
+  // timeout, so the operation must have its own deadline, or else `watch` must end the wait: it is
+  // called many times a second, and its error is returned.
   template <typename T, typename Call>
-  StatusOr<T> Await(Call&& call) {
+  StatusOr<T> Await(Call&& call, const std::function<Status()>& watch = nullptr) {
     VECTRON_RETURN_IF_ERROR(CheckCancelled());
     const auto promise = std::make_shared<std::promise<StatusOr<T>>>();
     std::future<StatusOr<T>> future = promise->get_future();
@@ -55,6 +64,7 @@ class Job : public std::enable_shared_from_this<Job> {
     }));
     while (future.wait_for(std::chrono::milliseconds(50)) != std::future_status::ready) {
       VECTRON_RETURN_IF_ERROR(CheckCancelled());
+      if (watch) VECTRON_RETURN_IF_ERROR(watch());
     }
     return future.get();
   }
@@ -64,6 +74,7 @@ class Job : public std::enable_shared_from_this<Job> {
   mutable Mutex mutex_;
   JobInfo info_ ABSL_GUARDED_BY(mutex_);
   std::atomic<bool> cancelled_{false};
+  std::atomic<bool> is_interrupted_{false};
 };
 
 }  // namespace vectron::backup

@@ -132,7 +132,7 @@ void JobQueue::Stop() {
   {
     MutexLock lock(mutex_);
     stopping_ = true;
-    for (const std::shared_ptr<Job>& job : jobs_) job->Cancel();
+    for (const std::shared_ptr<Job>& job : jobs_) job->Interrupt();
   }
   pool_.Stop();
   clone_pool_.Stop();

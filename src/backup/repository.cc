@@ -41,7 +41,8 @@ class Repository::FileReader final : public ByteSource {
       : repository_(*repository),
         name_(std::move(name)),
         object_(std::move(object)),
-        verified_(file, object_.get()) {}
+        metered_(repository->meter_, TransferMeter::Direction::kDownload, object_.get()),
+        verified_(file, &metered_) {}
 
   StatusOr<size_t> Read(std::span<char> buffer) override {
     const StatusOr<size_t> count = verified_.Read(buffer);
@@ -58,6 +59,7 @@ class Repository::FileReader final : public ByteSource {
   Repository& repository_;
   const std::string name_;
   const std::unique_ptr<ByteSource> object_;
+  TransferMeter::Source metered_;
   VerifyingSource verified_;
 };
 
@@ -69,14 +71,18 @@ Repository::Writer::~Writer() {
   if (has_uncommitted_files_) repository_.RequestGc();
 }
 
-StatusOr<bool> Repository::Writer::HasIntact(const BackupFile& file,
-                                             const CancellationCheck& check) {
+StatusOr<bool> Repository::Writer::HasIntact(const BackupFile& file, const CancellationCheck& check,
+                                             const std::function<Status()>& verify) {
   const std::string name = repository_.FileName(file);
-  const auto stored = stored_.find(name);
-  if (stored == stored_.end()) return false;
-  if (stored->second.size_bytes == file.size_bytes && verified_at_.contains(name)) return true;
-  const Status verified = repository_.VerifyFile(file, check);
+  {
+    MutexLock lock(mutex_);
+    const auto stored = stored_.find(name);
+    if (stored == stored_.end()) return false;
+    if (stored->second.size_bytes == file.size_bytes && verified_at_.contains(name)) return true;
+  }
+  const Status verified = verify ? verify() : repository_.VerifyFile(file, check);
   VECTRON_RETURN_IF_ERROR(check());
+  MutexLock lock(mutex_);
   if (verified.ok()) {
     verified_at_[name] = repository_.runtime_.Now();
   } else {
@@ -86,21 +92,40 @@ StatusOr<bool> Repository::Writer::HasIntact(const BackupFile& file,
 }
 
 Status Repository::Writer::Add(const BackupFile& file, ByteSource* source) {
+  return AddWith(file, [&] { return repository_.PutFile(file, source); });
+}
+
+Status Repository::Writer::AddWith(const BackupFile& file, const std::function<Status()>& put) {
   VECTRON_RETURN_IF_ERROR(repository_.AnnotateWithTarget(lock_->CheckLease()));
-  VerifyingSource verified(file, source);
+  has_uncommitted_files_ = true;
+  VECTRON_RETURN_IF_ERROR(put());
+  MutexLock lock(mutex_);
+  const std::string name = repository_.FileName(file);
+  stored_[name].size_bytes = file.size_bytes;
+  verified_at_[name] = repository_.runtime_.Now();
+  return OkStatus();
+}
+
+Status Repository::Writer::BeginShard(const std::string& cluster_id, CollectionId collection,
+                                      const ShardBackup& shard) {
+  has_uncommitted_files_ = true;
+  return repository_.AnnotateWithTarget(repository_.unfinished_.Add(cluster_id, collection, shard));
+}
+
+std::vector<std::string> Repository::Writer::warnings() const {
+  MutexLock lock(mutex_);
+  return warnings_;
+}
+
+Status Repository::PutFile(const BackupFile& file, ByteSource* source) {
+  TransferMeter::Source metered(meter_, TransferMeter::Direction::kUpload, source);
+  VerifyingSource verified(file, &metered);
   // The hash is verified as the source is read, but ObjectStore::Put may skip reading if the size
   // is 0. Read the source here, or an empty object with a wrong hash could overwrite a file that
   // other backups share.
   if (file.size_bytes == 0) VECTRON_RETURN_IF_ERROR(ReadAll(&verified, 0).status());
-  has_uncommitted_files_ = true;
-  ObjectStore& store = *repository_.store_;
-  const std::string name = repository_.FileName(file);
-  VECTRON_RETURN_IF_ERROR(
-      Annotate(store.Put(kFilesPrefix + name, file.size_bytes, &verified),
-               fmt::format("copying {} to backup target '{}'", file.path, repository_.target_)));
-  stored_[name].size_bytes = file.size_bytes;
-  verified_at_[name] = repository_.runtime_.Now();
-  return OkStatus();
+  return Annotate(store_->Put(kFilesPrefix + FileName(file), file.size_bytes, &verified),
+                  fmt::format("copying {} to backup target '{}'", file.path, target_));
 }
 
 Status Repository::Writer::Commit(Manifest manifest) {
@@ -134,7 +159,8 @@ Status Repository::Writer::Commit(Manifest manifest) {
     repository_.Delete(name_).IgnoreError();
     return repository_.AnnotateWithTarget(held);
   }
-  has_uncommitted_files_ = false;
+  // If this fails, a garbage collection removes the records once they have expired.
+  has_uncommitted_files_ = !repository_.unfinished_.RemoveFinished(manifest).ok();
   RecordVerifications();
   return OkStatus();
 }
@@ -250,6 +276,19 @@ Status Repository::VerifyFile(const BackupFile& file, const CancellationCheck& c
   return ForEachChunk(source.get(), [&](uint64_t, std::string_view) { return check(); });
 }
 
+void Repository::SetUrl(const std::string& url) {
+  // Key files with the same path may differ, for example during a rotation.
+  std::string configuration = url;
+  for (const EncryptionKey& key : store_->keys()) configuration += "\n" + key.id;
+  fingerprint_ = Sha256Hex(configuration);
+}
+
+StatusOr<bool> Repository::HasLock(const std::string& key) {
+  VECTRON_ASSIGN_OR_RETURN(const auto locks, ListObjects(kLocksPrefix));
+  return std::any_of(locks.begin(), locks.end(),
+                     [&](const auto& lock) { return lock.second.key == key; });
+}
+
 Status Repository::MarkIntact(const std::vector<BackupFile>& files) {
   VECTRON_ASSIGN_OR_RETURN(const auto damaged, ListObjects(kDamagedPrefix));
   if (damaged.empty()) return OkStatus();
@@ -344,7 +383,10 @@ Status Repository::CollectGarbage(const CancellationCheck& check) {
 
 Status Repository::DeleteUnusedFiles(const TargetLock& lock, const CancellationCheck& check) {
   VECTRON_ASSIGN_OR_RETURN(const auto manifests, ListObjects(kManifestsPrefix));
+  const StatusOr<std::set<std::string>> unfinished = unfinished_.Sweep(lock.acquired_at_ms());
+  if (!unfinished.ok()) return AnnotateWithTarget(unfinished.status());
   std::set<std::string> used;
+  for (const std::string& sha256 : *unfinished) used.insert(FileName({"", 0, sha256}));
   for (const auto& [name, object] : manifests) {
     VECTRON_RETURN_IF_ERROR(check());
     const StatusOr<Manifest> manifest = ReadManifest(name);
@@ -377,6 +419,7 @@ Status Repository::DeleteUnusedFiles(const TargetLock& lock, const CancellationC
     VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(lock.CheckLease()));
     VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(store_->DeleteIncomplete(prefix)));
   }
+  if (!unfinished->empty()) RequestGc();  // For when they have expired.
   return OkStatus();
 }
 

@@ -13,6 +13,8 @@
 #include "backup/manifest.h"
 #include "backup/object_store.h"
 #include "backup/target_lock.h"
+#include "backup/transfer_meter.h"
+#include "backup/unfinished_uploads.h"
 #include "base/error.h"
 #include "base/mutex.h"
 #include "base/runtime.h"
@@ -24,6 +26,7 @@ namespace vectron::backup {
 //   manifests/<name>  Written last, so a backup exists if and only if its manifest does.
 //   files/<sha256>    File contents, shared by all backups.
 //   damaged/<sha256>  Marks a file that failed its checksum, until it is found or made intact.
+//   unfinished/...    See UnfinishedUploads.
 //   locks/...         TargetLock objects, and markers for a pending garbage collection.
 //
 // In an encrypted store, EncryptionKey::NameOf takes the place of the hash. A backup's files are
@@ -38,18 +41,28 @@ class Repository {
   // Clocks that differ by no more than this count as equal.
   static constexpr int64_t kClockToleranceMs = 300'000;
 
-  // Writes one backup. Must not outlive its repository. Not thread-safe.
+  // Writes one backup. Must not outlive its repository. Thread-safe, except that no call may
+  // overlap with Commit.
   class Writer {
    public:
-    // Unless Commit succeeded, the next garbage collection deletes the added files.
+    // Unless Commit succeeded, the next garbage collection deletes the added files, except those
+    // of the shards that were passed to BeginShard.
     ~Writer();
 
     // Whether the target has an intact copy of the file, so that it need not be added. Reads the
     // copy, unless this process has read or written it within kVerificationLifetime and it has not
-    // been modified since. Fails only if `check` does.
-    StatusOr<bool> HasIntact(const BackupFile& file, const CancellationCheck& check);
+    // been modified since. Fails only if `check` does. `verify` replaces VerifyFile, unless null.
+    StatusOr<bool> HasIntact(const BackupFile& file, const CancellationCheck& check,
+                             const std::function<Status()>& verify = nullptr);
     // Returns CORRUPTION, and stores nothing, if `source` does not match `file`.
     Status Add(const BackupFile& file, ByteSource* source);
+    // Like Add, but calls `put`, which must have PutFile run on some node.
+    Status AddWith(const BackupFile& file, const std::function<Status()>& put);
+    // Keeps the shard's files for the next backup, in case this one is interrupted.
+    Status BeginShard(const std::string& cluster_id, CollectionId collection,
+                      const ShardBackup& shard);
+    // Lets the next garbage collection delete the files of all interrupted backups.
+    Status DiscardUnfinished() { return repository_.unfinished_.RemoveAll(); }
     // Makes the backup visible. Returns CORRUPTION unless each of its files was added or found
     // intact.
     Status Commit(Manifest manifest);
@@ -59,7 +72,8 @@ class Repository {
     int64_t started_at_ms() const { return started_at_ms_; }
 
     // What the operator should know about the target, such as that it had damaged files.
-    const std::vector<std::string>& warnings() const { return warnings_; }
+    std::vector<std::string> warnings() const;
+    const TargetLock& lock() const { return *lock_; }
 
    private:
     friend class Repository;
@@ -71,18 +85,25 @@ class Repository {
     Repository& repository_;
     const std::string name_;
     const std::unique_ptr<TargetLock> lock_;
+    uint64_t sequence_ = 1;
+    int64_t started_at_ms_ = 0;
+    mutable Mutex mutex_;  // For the members below, between BeginWrite and Commit.
     std::map<std::string, ObjectInfo> stored_;      // By FileName.
     std::map<std::string, TimePoint> verified_at_;  // Of the intact files, by FileName.
     std::vector<std::string> warnings_;
-    uint64_t sequence_ = 1;
-    int64_t started_at_ms_ = 0;
-    bool has_uncommitted_files_ = false;
+    std::atomic<bool> has_uncommitted_files_{false};
   };
 
   // `runtime` must outlive the repository. `lease` is how long a lock stays valid without renewal.
   // It must be the same in all processes that use the target.
   Repository(std::string target, std::unique_ptr<ObjectStore> store, Runtime* runtime,
              Duration lease);
+
+  // Call these two before any other method. `meter` must outlive the repository.
+  void set_meter(TransferMeter* meter) { meter_ = meter; }
+  void SetUrl(const std::string& url);
+  // A hash of the URL and of the ids of the keys. See cluster::TargetRef.
+  const std::string& fingerprint() const { return fingerprint_; }
 
   // See the methods of BackupService with these names.
   StatusOr<std::vector<BackupInfo>> List();
@@ -91,6 +112,11 @@ class Repository {
   StatusOr<std::unique_ptr<ByteSource>> OpenFile(const BackupFile& file);
   // Reads the whole file. Returns CORRUPTION if it is damaged or missing.
   Status VerifyFile(const BackupFile& file, const CancellationCheck& check);
+  // Stores a file for a Writer, which may be on another node. Returns CORRUPTION, and stores
+  // nothing, if `source` does not match `file`.
+  Status PutFile(const BackupFile& file, ByteSource* source);
+  // Whether the target has the lock with this TargetLock::key.
+  StatusOr<bool> HasLock(const std::string& key);
 
   // Records that these files are intact. Reading a damaged file records the opposite.
   Status MarkIntact(const std::vector<BackupFile>& files);
@@ -143,6 +169,9 @@ class Repository {
   const std::unique_ptr<ObjectStore> store_;
   Runtime& runtime_;
   const Duration lease_;
+  UnfinishedUploads unfinished_{store_.get()};
+  TransferMeter* meter_ = nullptr;
+  std::string fingerprint_;
   // Set if RequestGc could not write its marker, for example because the target was full or
   // unreachable. CollectGarbage retries the write.
   std::atomic<bool> is_gc_marker_missing_{false};

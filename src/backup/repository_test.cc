@@ -10,6 +10,7 @@
 #include "backup/directory_store.h"
 #include "backup/retention.h"
 #include "backup/streams.h"
+#include "backup/worker_targets.h"
 #include "base/testing/file_size_limit.h"
 #include "base/testing/manual_runtime.h"
 #include "base/testing/temp_dir.h"
@@ -153,6 +154,42 @@ TEST_F(RepositoryTest, CleansUpAfterACrashOnceTheLeaseExpires) {
   ASSERT_EQ(repository_.CollectGarbage(NeverCancel), OkStatus());
   EXPECT_THAT(Entries("files"), SizeIs(1));
   EXPECT_THAT(Entries("locks"), IsEmpty());
+}
+
+TEST_F(RepositoryTest, KeepsTheFilesOfAnInterruptedBackupForAWhile) {
+  {
+    const auto writer = repository_.BeginWrite("a", NeverCancel).value();
+    ASSERT_EQ(writer->BeginShard("cluster", CollectionId(1), {.files = {FileOf("x")}}), OkStatus());
+    ASSERT_EQ(Add(writer.get(), "x"), OkStatus());
+  }
+  ASSERT_EQ(repository_.CollectGarbage(NeverCancel), OkStatus());
+  EXPECT_THAT(Entries("files"), SizeIs(1));
+  const std::filesystem::path record = Entries("unfinished").at(0);
+  std::filesystem::last_write_time(
+      record, std::filesystem::last_write_time(record) - UnfinishedUploads::kLifetime);
+  ASSERT_EQ(repository_.CollectGarbage(NeverCancel), OkStatus());
+  for (const char* directory : {"files", "unfinished", "locks"})
+    EXPECT_THAT(Entries(directory), IsEmpty()) << directory;
+}
+
+TEST_F(RepositoryTest, AWorkerUploadsOnlyToTheStorageThatHasTheLock) {
+  using Step = cluster::FileTransferRequest::Step;
+  const auto writer = repository_.BeginWrite("a", NeverCancel).value();
+  Overwrite("local", "x");
+  const auto upload = [&](const std::string& dir, const std::string& url) {
+    Repositories own;
+    own["t"] = std::make_unique<Repository>("t", MakeDirectoryStore(&runtime_, dir), &runtime_,
+                                            kTestLease);
+    own["t"]->SetUrl(url);
+    return WorkerTargets(&own, 1).Copy(Step::kUpload,
+                                       {"t", Sha256Hex("same"), writer->lock().key()}, FileOf("x"),
+                                       temp_.Join("local"), [](uint64_t) { return OkStatus(); });
+  };
+  const testing::TempDir other_disk;
+  EXPECT_EQ(ReasonOf(upload(other_disk.path(), "same")), Reason::kUnsupported);
+  EXPECT_EQ(ReasonOf(upload(temp_.path(), "other")), Reason::kUnsupported);
+  ASSERT_EQ(writer->AddWith(FileOf("x"), [&] { return upload(temp_.path(), "same"); }), OkStatus());
+  EXPECT_EQ(writer->Commit(ManifestOf({"x"})), OkStatus());
 }
 
 TEST_F(RepositoryTest, WritersWaitForAGarbageCollection) {

@@ -14,6 +14,7 @@
 
 #include "backup/staging_collection.h"
 #include "backup/streams.h"
+#include "base/sha256.h"
 #include "shard/recovery/snapshot_store.h"
 
 namespace vectron::backup {
@@ -35,6 +36,7 @@ struct RestorePlan {
   uint32_t shard_count = 0;  // To which the backup's shards are split or merged, unless it is 0.
   model::Expiry expiry;
   std::string expiry_warning = {};
+  std::string resume_key = {};  // The same for two restores if they stage the same collection.
 };
 
 Status CheckSameVectors(const CollectionConfig& restored, const CollectionConfig& existing) {
@@ -111,41 +113,79 @@ StatusOr<RestorePlan> PlanRestore(const CollectionBackup& source, const RestoreO
                      replaces, options.shard_count, std::move(expiry)};
 }
 
-Status SendFile(const BackupFile& file, Repository* repository, ShardTransfer* transfer, Job* job) {
-  VECTRON_ASSIGN_OR_RETURN(const std::unique_ptr<ByteSource> bytes, repository->OpenFile(file));
-  return ForEachChunk(bytes.get(), [&](uint64_t offset, std::string_view chunk) -> Status {
-    VECTRON_RETURN_IF_ERROR(transfer->Write(file.path, offset, chunk));
-    return job->AddProgress(chunk.size());
-  });
+// What the steps of one restore share.
+struct RestoreContext {
+  const RestoreOptions& options;
+  const ClusterAccess& cluster;
+  Duration lease;
+  Repository* repository;
+  ShardCopier* copier;
+  Job* job;
+};
+
+Status SendFile(const BackupFile& file, ShardTransfer* transfer, FileProgress* progress,
+                const RestoreContext& context) {
+  const auto relay = [&]() -> Status {
+    VECTRON_ASSIGN_OR_RETURN(const auto stored, context.repository->OpenFile(file));
+    uint64_t read_bytes = 0;
+    ObservedSource source(stored.get(),
+                          [&](uint64_t bytes) { return progress->Reach(read_bytes += bytes); });
+    return ForEachChunk(&source, [&](uint64_t offset, std::string_view chunk) {
+      return transfer->Write(file, offset, chunk);
+    });
+  };
+  Status sent = context.copier->Copy(transfer, cluster::FileTransferRequest::Step::kDownload, file,
+                                     progress, relay);
+  if (ReasonOf(sent) != Reason::kCorruption || shard::SnapshotStore::NeedsFile(file.path))
+    return sent;
+  // The last bytes of a damaged file are never written. The replica therefore finds the file
+  // incomplete, and rebuilds its index from the store. RocksDB never reads its OPTIONS.
+  context.job->Warn(fmt::format("{}; rebuilding {}", std::string(sent.message()),
+                                file.path.starts_with("index/") ? "the index" : "it"));
+  return OkStatus();
+}
+
+// Counts a shard that an earlier restore has imported.
+Status SkipShard(const ShardBackup& source, Job* job) {
+  job->AddReused(source.size_bytes());
+  job->Update([](JobInfo& info) { ++info.done_shard_count; });
+  return job->AddProgress(source.size_bytes());
 }
 
 // Sends a shard's files to the only replica of `shard`, which installs them as its state.
-Status ImportShard(const ShardBackup& source, const cluster::ShardInfo& shard,
-                   const ClusterAccess& cluster, Repository* repository, Job* job) {
-  ShardTransfer transfer(&cluster, job, shard.replicas.front().node, shard.id);
-  VECTRON_RETURN_IF_ERROR(transfer.BeginImport());
-  for (const BackupFile& file : source.files) {
-    const Status sent = SendFile(file, repository, &transfer, job);
-    // The last bytes of a damaged file are never sent. The replica therefore finds its index
-    // checkpoint incomplete, and rebuilds the index from its store. RocksDB never reads its
-    // OPTIONS.
-    if (ReasonOf(sent) == Reason::kCorruption && !shard::SnapshotStore::NeedsFile(file.path)) {
-      job->Warn(fmt::format("{}; rebuilding {}", std::string(sent.message()),
-                            file.path.starts_with("index/") ? "the index" : "it"));
-    } else {
-      VECTRON_RETURN_IF_ERROR(sent);
-    }
+Status ImportShard(const ShardBackup& source, const cluster::ShardInfo& shard, uint64_t map_version,
+                   const RestoreContext& context) {
+  Job* const job = context.job;
+  ShardTransfer transfer(&context.cluster, job, shard.replicas.front().node, shard.id);
+  VECTRON_ASSIGN_OR_RETURN(const cluster::FileTransferResponse begun,
+                           transfer.BeginImport(source.files));
+  // Only an import gives points to a staging collection.
+  if (begun.point_count > 0) {
+    VECTRON_RETURN_IF_ERROR(source.CheckPointCount(begun.point_count));
+    return SkipShard(source, job);
   }
-  VECTRON_ASSIGN_OR_RETURN(const uint64_t point_count, transfer.Import());
+  std::set<std::string_view> received;
+  for (const ShardFile& file : begun.files) received.insert(file.path);
+  VECTRON_RETURN_IF_ERROR(context.copier->ForEachFile(
+      source.files, [&](const BackupFile& file, FileProgress* progress) {
+        if (!received.contains(file.path)) return SendFile(file, &transfer, progress, context);
+        job->AddReused(file.size_bytes);
+        return OkStatus();
+      }));
+  VECTRON_ASSIGN_OR_RETURN(const uint64_t point_count, transfer.Import(map_version));
   job->Update([](JobInfo& info) { ++info.done_shard_count; });
   return source.CheckPointCount(point_count);
 }
 
-// Asks the only replica of `shard` how many of its points `rule` would delete at once.
+// Asks a replica of `shard` how many of its points `rule` would delete at once.
 StatusOr<uint64_t> CountExpiredPoints(const cluster::ShardInfo& shard, const model::Expiry& rule,
                                       const ClusterAccess& cluster, Job* job) {
   constexpr std::chrono::hours kScanTimeout{1};
-  cluster::WorkerApi* const worker = cluster.find_worker(shard.replicas.front().node);
+  const auto member = std::find_if(
+      shard.replicas.begin(), shard.replicas.end(),
+      [](const auto& replica) { return replica.state != cluster::ReplicaState::kJoining; });
+  cluster::WorkerApi* const worker =
+      member == shard.replicas.end() ? nullptr : cluster.find_worker(member->node);
   if (worker == nullptr) return MakeError(Reason::kUnavailable, "the shard's node is unknown");
   const TransferBackoff backoff(cluster.runtime, job);
   while (true) {
@@ -209,43 +249,83 @@ std::string PauseIfMostlyExpired(const StagedCollection& staged, const std::stri
       finding, name);
 }
 
-// Returns a staging collection that has all its data and replicas.
-StatusOr<StagedCollection> StageCollection(const RestorePlan& plan, const ClusterAccess& cluster,
-                                           Duration lease, Repository* repository, Job* job) {
+Status AnnotateWithCollection(const Status& status, const RestorePlan& plan) {
+  return Annotate(status, fmt::format("collection '{}'", plan.config.name));
+}
+
+Status OpenStaging(const RestorePlan& plan, const RestoreContext& context,
+                   StagedCollection* staged) {
   const CollectionBackup& source = *plan.source;
-  const std::string& name = plan.config.name;
   cluster::CollectionSettings initial{plan.config};
   for (const ShardBackup& shard : source.shards) initial.initial_ranges.push_back(shard.range);
   // Import the files into a single replica. The others are added later and receive Raft snapshots.
   initial.config.replication_factor = 1;
-  job->SetPhase(fmt::format("creating the shards of '{}'", name));
-  VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<StagingCollection> staging,
-                           StagingCollection::Create(&cluster, job, std::move(initial), lease));
-  const cluster::CollectionInfo& info = staging->info();
-  StagedCollection staged;
-  for (size_t i = 0; i < source.shards.size(); ++i) {
-    job->SetPhase(
-        fmt::format("installing shard {} of {} of '{}'", i + 1, info.shards.size(), name));
-    VECTRON_RETURN_IF_ERROR(
-        ImportShard(source.shards[i], info.shards[i], cluster, repository, job));
-    staged.point_count += source.shards[i].point_count;
-    if (IsActive(plan.expiry) && staged.expired_count.ok()) {
-      const StatusOr<uint64_t> count =
-          CountExpiredPoints(info.shards[i], plan.expiry, cluster, job);
-      staged.expired_count =
-          count.ok() ? StatusOr<uint64_t>(*staged.expired_count + *count) : count;
+  context.job->SetPhase(fmt::format("creating the shards of '{}'", plan.config.name));
+  VECTRON_ASSIGN_OR_RETURN(staged->staging,
+                           StagingCollection::Open(&context.cluster, context.job, plan.resume_key,
+                                                   std::move(initial), context.lease));
+  staged->point_count = source.point_count();
+  // Otherwise the replicas would discard the files of these indexes.
+  return staged->staging->SetPayloadIndexes(source.payload_schema);
+}
+
+// Imports the shards of all these collections, on all nodes at once.
+Status ImportShards(std::span<const RestorePlan> plans, std::span<const StagedCollection> staged,
+                    const RestoreContext& context) {
+  context.job->SetPhase("installing the shards");
+  VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, context.cluster.ReadMap(context.job));
+  std::vector<std::pair<size_t, size_t>> shards;  // The positions of the collection and the shard.
+  std::vector<NodeId> nodes;
+  for (size_t i = 0; i < plans.size(); ++i) {
+    const StagingCollection& staging = *staged[i].staging;
+    const std::vector<ShardBackup>& sources = plans[i].source->shards;
+    if (!staging.is_imported() && staging.info().shards.size() != sources.size())
+      return Internal("a staging collection has other shards than its backup");
+    for (size_t j = 0; j < sources.size(); ++j) {
+      if (staging.is_imported()) {
+        VECTRON_RETURN_IF_ERROR(SkipShard(sources[j], context.job));
+        continue;
+      }
+      shards.emplace_back(i, j);
+      nodes.push_back(staging.info().shards[j].replicas.front().node);
     }
   }
-  if (plan.shard_count != 0 && plan.shard_count != source.shards.size()) {
-    job->SetPhase(fmt::format("resharding '{}'", name));
-    VECTRON_RETURN_IF_ERROR(staging->ReshardAndWait(plan.shard_count));
+  return context.copier->ForEachShard(nodes, [&](size_t position) {
+    const auto [i, j] = shards[position];
+    return AnnotateWithCollection(
+        ImportShard(plans[i].source->shards[j], staged[i].staging->info().shards[j], map->version,
+                    context),
+        plans[i]);
+  });
+}
+
+StatusOr<uint64_t> CountAllExpiredPoints(const StagingCollection& staging,
+                                         const model::Expiry& rule, const RestoreContext& context) {
+  const std::string& name = staging.info().config.name;
+  VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, context.cluster.ReadMap(context.job));
+  if (!map->collections.contains(name)) return CollectionNotFound(name);
+  uint64_t total = 0;
+  for (const cluster::ShardInfo& shard : map->collections.at(name).shards) {
+    VECTRON_ASSIGN_OR_RETURN(const uint64_t count,
+                             CountExpiredPoints(shard, rule, context.cluster, context.job));
+    total += count;
   }
-  job->SetPhase(fmt::format("replicating '{}'", name));
-  VECTRON_RETURN_IF_ERROR(staging->SetPayloadIndexes(source.payload_schema));
-  VECTRON_RETURN_IF_ERROR(
-      staging->ReplicateAndWait(plan.config.replication_factor, plan.voter_count));
-  staged.staging = std::move(staging);
-  return staged;
+  return total;
+}
+
+// Gives a staging collection whose shards have been imported its final shards and replicas.
+Status CompleteStaging(const RestorePlan& plan, const RestoreContext& context,
+                       StagedCollection* staged) {
+  StagingCollection& staging = *staged->staging;
+  VECTRON_RETURN_IF_ERROR(staging.MarkImported());
+  if (plan.shard_count != 0 && plan.shard_count != plan.source->shards.size()) {
+    context.job->SetPhase(fmt::format("resharding '{}'", plan.config.name));
+    VECTRON_RETURN_IF_ERROR(staging.ReshardAndWait(plan.shard_count));
+  }
+  if (IsActive(plan.expiry))
+    staged->expired_count = CountAllExpiredPoints(staging, plan.expiry, context);
+  context.job->SetPhase(fmt::format("replicating '{}'", plan.config.name));
+  return staging.ReplicateAndWait(plan.config.replication_factor, plan.voter_count);
 }
 
 void WarnAboutDifferences(const RestorePlan& plan, const RestoreOptions& options,
@@ -273,17 +353,17 @@ void WarnAboutDifferences(const RestorePlan& plan, const RestoreOptions& options
 
 // Stages all collections of the batch before publishing any of them. If staging fails, for example
 // on a corrupt file or a node failure, nothing in the batch is published, so it can be retried.
-Status RestoreBatch(std::span<const RestorePlan> plans, const RestoreOptions& options,
-                    const ClusterAccess& cluster, Duration lease, Repository* repository,
-                    Job* job) {
-  const auto annotate_with_collection = [](const Status& status, const RestorePlan& plan) {
-    return Annotate(status, fmt::format("collection '{}'", plan.config.name));
-  };
-  std::vector<StagedCollection> staged;
-  for (const RestorePlan& plan : plans) {
-    auto staging = StageCollection(plan, cluster, lease, repository, job);
-    if (!staging.ok()) return annotate_with_collection(staging.status(), plan);
-    staged.push_back(*std::move(staging));
+Status StageAndPublish(std::span<const RestorePlan> plans, std::span<StagedCollection> staged,
+                       const RestoreContext& context) {
+  Job* const job = context.job;
+  for (size_t i = 0; i < plans.size(); ++i) {
+    VECTRON_RETURN_IF_ERROR(
+        AnnotateWithCollection(OpenStaging(plans[i], context, &staged[i]), plans[i]));
+  }
+  VECTRON_RETURN_IF_ERROR(ImportShards(plans, staged, context));
+  for (size_t i = 0; i < plans.size(); ++i) {
+    VECTRON_RETURN_IF_ERROR(
+        AnnotateWithCollection(CompleteStaging(plans[i], context, &staged[i]), plans[i]));
   }
   for (size_t i = 0; i < plans.size(); ++i) {
     const RestorePlan& plan = plans[i];
@@ -295,8 +375,8 @@ Status RestoreBatch(std::span<const RestorePlan> plans, const RestoreOptions& op
     const Status published = staged[i].staging->Publish({.name = plan.config.name,
                                                          .attributes = std::move(attributes),
                                                          .aliases = plan.source->aliases,
-                                                         .replace = options.replace});
-    if (!published.ok()) return annotate_with_collection(published, plan);
+                                                         .replace = context.options.replace});
+    if (!published.ok()) return AnnotateWithCollection(published, plan);
     staged[i].staging.reset();
     for (const std::string& warning : {plan.expiry_warning, expiry_warning}) {
       if (!warning.empty()) job->Warn(warning);
@@ -304,9 +384,32 @@ Status RestoreBatch(std::span<const RestorePlan> plans, const RestoreOptions& op
     job->Update([&](JobInfo& info) { info.collections.push_back(plan.config.name); });
     job->RecordChange(
         fmt::format("{} collection {}", plan.replaces ? "replace" : "restore", plan.config.name));
-    WarnAboutDifferences(plan, options, cluster, job);
+    WarnAboutDifferences(plan, context.options, context.cluster, job);
   }
   return OkStatus();
+}
+
+// Whether the same restore is likely to succeed later, and does not need its space back for that.
+bool IsWorthResuming(const Status& error, const Job& job) {
+  if (!job.CheckCancelled().ok()) return job.is_interrupted();
+  return absl::IsUnavailable(error) || absl::IsDeadlineExceeded(error) || IsOutcomeUnknown(error) ||
+         ReasonOf(error) == Reason::kOverloaded || ReasonOf(error) == Reason::kNotLeader;
+}
+
+Status RestoreBatch(std::span<const RestorePlan> plans, const RestoreContext& context) {
+  std::vector<StagedCollection> staged(plans.size());
+  Status status = StageAndPublish(plans, staged, context);
+  if (status.ok() || !IsWorthResuming(status, *context.job)) return status;
+  for (size_t i = 0; i < plans.size(); ++i) {
+    if (staged[i].staging == nullptr) continue;
+    staged[i].staging->Keep();
+    context.job->Warn(fmt::format(
+        "run the restore again within {} hours to resume '{}', or drop the hidden collection '{}' "
+        "to free its space",
+        StagingCollection::kResumeWindow.count(), plans[i].config.name,
+        staged[i].staging->info().config.name));
+  }
+  return status;
 }
 
 Status RestoreApiKeys(const std::vector<ApiKey>& keys, const ClusterAccess& cluster, Job* job) {
@@ -329,8 +432,8 @@ Status RestoreApiKeys(const std::vector<ApiKey>& keys, const ClusterAccess& clus
 
 }  // namespace
 
-Status RestoreBackup(const RestoreOptions& options, const ClusterAccess& cluster, Duration lease,
-                     Repository* repository, Job* job) {
+Status RestoreBackup(const RestoreOptions& options, const ClusterAccess& cluster,
+                     CopyOptions copy_options, Duration lease, Repository* repository, Job* job) {
   VECTRON_ASSIGN_OR_RETURN(const Manifest manifest, repository->ReadManifest(options.backup.name));
   if (options.api_keys && manifest.api_keys.empty()) {
     return InvalidArgument(fmt::format("backup '{}' has no API keys", options.backup.name));
@@ -350,6 +453,7 @@ Status RestoreBackup(const RestoreOptions& options, const ClusterAccess& cluster
   VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster.ReadMap(job));
   const std::string selected = ResolveSourceName(options.collection, manifest, *map);
   std::set<std::string> destinations;
+  const std::string manifest_hash = Sha256Hex(EncodeManifest(manifest));
   std::vector<RestorePlan> plans;
   for (const CollectionBackup& source : manifest.collections) {
     if (!selected.empty() && selected != source.settings.config.name) continue;
@@ -360,7 +464,11 @@ Status RestoreBackup(const RestoreOptions& options, const ClusterAccess& cluster
                       "is now an alias: restore them one at a time",
                       name));
     }
-    PauseIfStampsAreWrong(manifest, cluster, &plans.back());
+    RestorePlan& plan = plans.back();
+    PauseIfStampsAreWrong(manifest, cluster, &plan);
+    plan.resume_key = Sha256Hex(
+        fmt::format("{}/{}/{}/{}/{}", manifest_hash, source.settings.config.name, plan.config.name,
+                    plan.shard_count, plan.config.is_replication_provisional));
     job->Update([&](JobInfo& info) {
       info.total_shard_count += static_cast<uint32_t>(source.shards.size());
       for (const ShardBackup& shard : source.shards) info.total_bytes += shard.size_bytes();
@@ -371,9 +479,11 @@ Status RestoreBackup(const RestoreOptions& options, const ClusterAccess& cluster
         Reason::kCollectionNotFound,
         fmt::format("backup '{}' has no collection '{}'", options.backup.name, options.collection));
   }
+  ShardCopier copier(&cluster, job, std::move(copy_options));
+  const RestoreContext context{options, cluster, lease, repository, &copier, job};
   for (std::span<const RestorePlan> rest = plans; !rest.empty();) {
     const auto batch = rest.first(std::min(rest.size(), kStagedCollectionsMax));
-    VECTRON_RETURN_IF_ERROR(RestoreBatch(batch, options, cluster, lease, repository, job));
+    VECTRON_RETURN_IF_ERROR(RestoreBatch(batch, context));
     rest = rest.subspan(batch.size());
   }
   return options.api_keys ? RestoreApiKeys(manifest.api_keys, cluster, job) : OkStatus();

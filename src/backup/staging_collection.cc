@@ -18,8 +18,9 @@ namespace {
 constexpr std::chrono::milliseconds kReplicationPollPeriod{200};
 // The restore fails if a required replica or worker is down for longer than this.
 constexpr std::chrono::seconds kUnhealthyTimeout{15};
-// The restore fails if this much time passes without progress.
-constexpr std::chrono::hours kReplicationStallTimeout{1};
+// A replica reports nothing while it receives or opens a shard, so that counts as progress for as
+// long as it would take at this rate.
+constexpr uint64_t kShardBytesPerSecondMin = 1 << 20;
 // Cluster changes are idempotent, so they are retried if their outcome is unknown.
 constexpr int kChangeAttemptsMax = 3;
 
@@ -73,6 +74,22 @@ StatusOr<size_t> CountUnopenedReplicas(const cluster::ClusterStatus& status,
   return count;
 }
 
+Duration SlowestShardCopyTime(const cluster::ClusterStatus& status, const std::string& name) {
+  uint64_t bytes = 0;
+  for (const v1::GroupStatus& group : status.groups()) {
+    if (group.collection() != name) continue;
+    for (const auto& replica : group.replicas()) bytes = std::max(bytes, replica.store_bytes());
+  }
+  return std::chrono::seconds(std::min<uint64_t>(bytes / kShardBytesPerSecondMin, INT32_MAX));
+}
+
+// Only MakeMetadata writes the metadata of a staging collection, so it need not be parsed.
+bool HasMetadata(const cluster::CollectionInfo& info, std::string_view name,
+                 std::string_view value) {
+  return info.attributes.metadata.find(fmt::format(R"("{}":"{})", name, value)) !=
+         std::string::npos;
+}
+
 }  // namespace
 
 Status CheckNameIsFree(const std::string& name, bool replace, const cluster::ClusterMap& map) {
@@ -90,13 +107,27 @@ Status CheckNameIsFree(const std::string& name, bool replace, const cluster::Clu
   return OkStatus();
 }
 
-StagingCollection::StagingCollection(const ClusterAccess* cluster, Job* job)
-    : cluster_(*cluster), job_(*job), name_(MakeStagingName(cluster->runtime->NewSeed())) {}
+StagingCollection::StagingCollection(const ClusterAccess* cluster, Job* job, std::string name,
+                                     std::string resume_key)
+    : cluster_(*cluster),
+      job_(*job),
+      name_(std::move(name)),
+      resume_key_(std::move(resume_key)),
+      owner_(fmt::format("{:016x}", cluster->runtime->NewSeed())) {}
 
-StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Create(
-    const ClusterAccess* cluster, Job* job, cluster::CollectionSettings settings, Duration lease) {
-  std::unique_ptr<StagingCollection> staging(new StagingCollection(cluster, job));
+StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Open(
+    const ClusterAccess* cluster, Job* job, const std::string& resume_key,
+    cluster::CollectionSettings settings, Duration lease) {
+  VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster->ReadMap(job));
+  for (const auto& [name, info] : map->collections) {
+    if (!IsStagingName(name) || !HasMetadata(info, "resume_key", resume_key)) continue;
+    auto resumed = TakeOver(cluster, job, info, resume_key, lease);
+    if (!resumed.ok() || *resumed != nullptr) return resumed;
+  }
+  std::unique_ptr<StagingCollection> staging(new StagingCollection(
+      cluster, job, MakeStagingName(cluster->runtime->NewSeed()), resume_key));
   settings.config.name = staging->name_;
+  settings.attributes.metadata = staging->MakeMetadata(map->version);
   VECTRON_ASSIGN_OR_RETURN(staging->info_, job->Await<cluster::CollectionInfo>([&](auto done) {
     cluster->placement->CreateCollection(std::move(settings), cluster->CallDeadline(),
                                          std::move(done));
@@ -105,18 +136,71 @@ StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Create(
   return staging;
 }
 
+StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::TakeOver(
+    const ClusterAccess* cluster, Job* job, const cluster::CollectionInfo& info,
+    const std::string& resume_key, Duration lease) {
+  const std::string& name = info.config.name;
+  std::unique_ptr<StagingCollection> staging(new StagingCollection(cluster, job, name, resume_key));
+  staging->is_kept_ = true;
+  staging->info_ = info;
+  staging->is_imported_ = HasMetadata(info, "state", "imported");
+  const cluster::CollectionSettings from{info.config, info.attributes};
+  cluster::CollectionSettings to = from;
+  to.attributes.metadata = staging->MakeMetadata(0);
+  const Status changed = staging->ApplyChange(cluster::ChangeSettings{from, std::move(to)});
+  // Its restore is still running, or it has just been dropped.
+  if (ReasonOf(changed) == Reason::kStaleEpoch || ReasonOf(changed) == Reason::kCollectionNotFound)
+    return nullptr;
+  VECTRON_RETURN_IF_ERROR(changed);
+  staging->HoldLease(lease);
+  const Status opened = staging->WaitUntilOpen();
+  staging->is_kept_ = job->is_interrupted();
+  VECTRON_RETURN_IF_ERROR(job->CheckCancelled());
+  if (opened.ok()) return staging;
+  job->Warn("starting again instead of resuming an earlier restore: " +
+            std::string(opened.message()));
+  return nullptr;
+}
+
 StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Clone(
     const ClusterAccess* cluster, Job* job, cluster::CloneCollection change, Duration lease) {
-  std::unique_ptr<StagingCollection> staging(new StagingCollection(cluster, job));
+  std::unique_ptr<StagingCollection> staging(
+      new StagingCollection(cluster, job, MakeStagingName(cluster->runtime->NewSeed()), ""));
   const std::string& name = change.staging_name = staging->name_;
   VECTRON_RETURN_IF_ERROR(staging->ApplyChange(change));
   staging->HoldLease(lease);
   VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster->ReadMap(job));
   if (!map->collections.contains(name)) return CollectionNotFound(name);
   staging->info_ = map->collections.at(name);
-  VECTRON_RETURN_IF_ERROR(staging->WaitFor(
-      [&](const cluster::ClusterStatus& status) { return CountUnopenedReplicas(status, name); }));
+  VECTRON_RETURN_IF_ERROR(staging->WaitUntilOpen());
   return staging;
+}
+
+Status StagingCollection::WaitUntilOpen() {
+  return WaitFor([this](const cluster::ClusterStatus& status) {
+    return CountUnopenedReplicas(status, name_);
+  });
+}
+
+std::string StagingCollection::MakeMetadata(uint64_t map_version) const {
+  if (resume_key_.empty()) return fmt::format(R"({{"renewed_at_version":{}}})", map_version);
+  return fmt::format(R"({{"renewed_at_version":{},"resume_key":"{}","owner":"{}","state":"{}"}})",
+                     map_version, resume_key_, owner_, is_imported_ ? "imported" : "importing");
+}
+
+bool StagingCollection::IsTakenOver(const cluster::ClusterMap& map) const {
+  const auto found = map.collections.find(name_);
+  return !resume_key_.empty() && found != map.collections.end() &&
+         !HasMetadata(found->second, "owner", owner_);
+}
+
+Status StagingCollection::MarkImported() {
+  if (is_imported_.exchange(true)) return OkStatus();
+  // A renewal may change the metadata at the same time.
+  for (int attempt = 1;; ++attempt) {
+    Status renewed = RenewLease();
+    if (ReasonOf(renewed) != Reason::kStaleEpoch || attempt == kChangeAttemptsMax) return renewed;
+  }
 }
 
 void StagingCollection::HoldLease(Duration lease) {
@@ -128,7 +212,8 @@ void StagingCollection::HoldLease(Duration lease) {
 
 StagingCollection::~StagingCollection() {
   renewal_.reset();
-  if (is_published_) return;
+  const cluster::ClusterMapPtr map = cluster_.cached_map();
+  if (is_kept_ || (map != nullptr && IsTakenOver(*map))) return;
   // If this fails, a StagingReaper drops the collection after the lease expires.
   cluster_.placement->DropCollection(name_, cluster_.CallDeadline(), [](const auto&) {});
 }
@@ -137,9 +222,14 @@ Status StagingCollection::RenewLease() {
   VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster_.ReadMap(&job_));
   const auto found = map->collections.find(name_);
   if (found == map->collections.end()) return CollectionNotFound(name_);
+  if (IsTakenOver(*map)) {
+    job_.Warn("the same restore was started again, and that job has taken over");
+    job_.Cancel();
+    return job_.CheckCancelled();
+  }
   const cluster::CollectionSettings from{found->second.config, found->second.attributes};
   cluster::CollectionSettings to = from;
-  to.attributes.metadata = fmt::format("{{\"renewed_at_version\":{}}}", map->version);
+  to.attributes.metadata = MakeMetadata(map->version);
   return ApplyChange(cluster::ChangeSettings{from, std::move(to)});
 }
 
@@ -203,10 +293,12 @@ Status StagingCollection::WaitFor(
       if (*missing < std::exchange(last_missing, *missing)) last_progress_at = now;
     }
     if (now > last_healthy_at + kUnhealthyTimeout) return missing.status();
-    if (now > last_progress_at + kReplicationStallTimeout) {
-      return MakeError(
-          Reason::kUnavailable,
-          "there was no progress for an hour: check the workers' free disk and memory");
+    if (status.ok() &&
+        now > last_progress_at + cluster_.stall_timeout + SlowestShardCopyTime(*status, name_)) {
+      return MakeError(Reason::kUnavailable,
+                       fmt::format("there was no progress for {} seconds: check the workers' free "
+                                   "disk and memory",
+                                   (now - last_progress_at) / std::chrono::seconds(1)));
     }
     VECTRON_RETURN_IF_ERROR(job_.Sleep(kReplicationPollPeriod));
   }
@@ -223,8 +315,8 @@ Status StagingCollection::Publish(cluster::PublishCollection change) {
           cluster_.placement->ChangeCluster(change, cluster_.CallDeadline(), std::move(done));
         },
         2 * ClusterAccess::kCallTimeout);
-    is_published_ = version.ok();
-    if (is_published_) return OkStatus();
+    is_kept_ = version.ok();
+    if (is_kept_) return OkStatus();
     // A later failure does not prove that an earlier attempt had no effect.
     if (IsOutcomeUnknown(version.status())) unknown_outcome = version.status();
     if (unknown_outcome.ok()) return version.status();
@@ -244,7 +336,8 @@ void StagingReaper::Run() {
     const Observation current{info.attributes.metadata, now};
     Observation& seen = observed_.try_emplace(name, current).first->second;
     if (seen.metadata != current.metadata) seen = current;
-    if (now < seen.since + lease_) continue;
+    const bool is_resumable = HasMetadata(info, "resume_key", "");
+    if (now < seen.since + (is_resumable ? StagingCollection::kResumeWindow : lease_)) continue;
     // The cached map may be stale, so confirm the expiry with a fresh map before dropping.
     cluster_.placement->GetMap(
         cluster_.CallDeadline(),

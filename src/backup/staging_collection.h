@@ -1,5 +1,7 @@
 #pragma once
 
+#include <atomic>
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -20,23 +22,36 @@ Status CheckNameIsFree(const std::string& name, bool replace, const cluster::Clu
 // The hidden collection that a restore or a clone fills and publishes (IsStagingName). This object
 // holds a lease on the collection, which a background thread renews by changing the collection's
 // metadata. If the process dies, the metadata stops changing, and a StagingReaper drops the
-// collection. The methods block. Not thread-safe.
+// collection: that of a clone once the lease expires, and that of a restore only after
+// kResumeWindow, because the restore may be run again. The methods block. Not thread-safe.
 class StagingCollection {
  public:
-  // Ignores the name in `settings`. `cluster` and `job` must outlive the result.
-  static StatusOr<std::unique_ptr<StagingCollection>> Create(const ClusterAccess* cluster, Job* job,
-                                                             cluster::CollectionSettings settings,
-                                                             Duration lease);
-  // Like Create, but the shards start from seeds. Fills in `change.staging_name`, and returns once
+  static constexpr std::chrono::hours kResumeWindow{6};
+
+  // Takes over the collection that an earlier restore has opened with the same `resume_key`, which
+  // consists of hex digits. If there is none, or it has lost a replica, creates one with
+  // `settings`, whose name is ignored. `cluster` and `job` must outlive the result.
+  static StatusOr<std::unique_ptr<StagingCollection>> Open(const ClusterAccess* cluster, Job* job,
+                                                           const std::string& resume_key,
+                                                           cluster::CollectionSettings settings,
+                                                           Duration lease);
+  // Creates one whose shards start from seeds. Fills in `change.staging_name`, and returns once
   // no replica needs its seed any more.
   static StatusOr<std::unique_ptr<StagingCollection>> Clone(const ClusterAccess* cluster, Job* job,
                                                             cluster::CloneCollection change,
                                                             Duration lease);
-  // Drops the collection, without waiting, unless it was published.
+  // Drops the collection, without waiting, unless it was published, kept or taken over.
   ~StagingCollection();
 
-  // The collection as it was created.
+  // The collection as it was opened.
   const cluster::CollectionInfo& info() const { return info_; }
+  // Whether this restore or an earlier one has called MarkImported.
+  bool is_imported() const { return is_imported_; }
+
+  // Records that all shards have been imported. Only then may they be split or replicated.
+  Status MarkImported();
+  // Leaves the collection for a restore to resume.
+  void Keep() { is_kept_ = true; }
 
   Status SetPayloadIndexes(const PayloadSchema& schema);
   // Splits or merges the shards, and waits for that. Returns UNAVAILABLE if it stays blocked.
@@ -49,7 +64,17 @@ class StagingCollection {
   Status Publish(cluster::PublishCollection change);
 
  private:
-  StagingCollection(const ClusterAccess* cluster, Job* job);
+  StagingCollection(const ClusterAccess* cluster, Job* job, std::string name,
+                    std::string resume_key);
+  // Returns null unless the collection can be resumed.
+  static StatusOr<std::unique_ptr<StagingCollection>> TakeOver(const ClusterAccess* cluster,
+                                                               Job* job,
+                                                               const cluster::CollectionInfo& info,
+                                                               const std::string& resume_key,
+                                                               Duration lease);
+  std::string MakeMetadata(uint64_t map_version) const;
+  bool IsTakenOver(const cluster::ClusterMap& map) const;
+  Status WaitUntilOpen();
   Status ApplyChange(const cluster::ClusterChange& change);
   void HoldLease(Duration lease);
   Status RenewLease();
@@ -61,12 +86,16 @@ class StagingCollection {
   Job& job_;
   const std::string name_;
   cluster::CollectionInfo info_;
-  bool is_published_ = false;
+  const std::string resume_key_;  // Empty for a clone.
+  const std::string owner_;       // Identifies this object in the metadata.
+  std::atomic<bool> is_imported_{false};
+  bool is_kept_ = false;  // Also if it was published.
   std::optional<PeriodicTask> renewal_;
 };
 
 // Drops the staging collections whose lease has expired, that is, whose metadata has not changed
-// for the lease duration on this node's monotonic clock. Every node runs a reaper. Not thread-safe.
+// for the lease duration, or for StagingCollection::kResumeWindow, on this node's monotonic clock.
+// Every node runs a reaper. Not thread-safe.
 class StagingReaper {
  public:
   // `cluster` must outlive the reaper.

@@ -40,6 +40,12 @@ Status VerifyingSource::VerifyEnd() {
       fmt::format("file {} ({}) does not match its checksum", file_.sha256, file_.path));
 }
 
+StatusOr<size_t> ObservedSource::Read(std::span<char> buffer) {
+  VECTRON_ASSIGN_OR_RETURN(const size_t count, source_.Read(buffer));
+  VECTRON_RETURN_IF_ERROR(on_read_(count));
+  return count;
+}
+
 Status ForEachChunk(ByteSource* source,
                     const std::function<Status(uint64_t offset, std::string_view chunk)>& consume) {
   constexpr size_t kChunkBytes = cluster::kTransferChunkBytes;

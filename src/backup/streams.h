@@ -45,6 +45,20 @@ class VerifyingSource final : public ByteSource {
   Status verify_status_;  // Valid once is_at_end_ is set.
 };
 
+// Passes on the bytes of another source, and reports how many each Read has returned.
+class ObservedSource final : public ByteSource {
+ public:
+  // `source` must outlive this object. Read returns the errors of `on_read`.
+  ObservedSource(ByteSource* source, std::function<Status(uint64_t bytes)> on_read)
+      : source_(*source), on_read_(std::move(on_read)) {}
+
+  StatusOr<size_t> Read(std::span<char> buffer) override;
+
+ private:
+  ByteSource& source_;
+  const std::function<Status(uint64_t bytes)> on_read_;
+};
+
 // Passes the bytes of `source` to `consume` in chunks of 1 MiB. The last chunk is shorter, and may
 // be empty. Stops at the first error.
 Status ForEachChunk(ByteSource* source,

@@ -51,6 +51,7 @@ class TargetLock {
   // Returns UNAVAILABLE if the lease was not renewed in time. All later calls then fail too.
   Status CheckLease() const;
 
+  const std::string& key() const { return key_; }
   // The keys of the garbage collection markers that existed when this lock was acquired.
   const std::vector<std::string>& gc_markers() const { return gc_markers_; }
   // The Unix time by the store's clock at which the lock was written.

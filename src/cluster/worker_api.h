@@ -2,6 +2,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -212,17 +213,28 @@ struct CompactResult {
 
 inline constexpr size_t kTransferChunkBytes = 1 << 20;
 
-// One step of copying a shard's files from or to a worker (ADR 61). The steps of a transfer must
-// not overlap. The worker discards a transfer after an error, a restart or a few minutes of
+// Tells a worker which of its own backup targets to use. It contains no URL and no secret.
+struct TargetRef {
+  std::string name;
+  std::string fingerprint;  // A hash of the target's configuration, which must be the worker's too.
+  // The key of the job's lock, or empty if it has none. A worker that finds this object in its
+  // target sees the same storage as the job.
+  std::string lock_key;
+};
+
+// One step of copying a shard's files from or to a worker (ADR 61). Only steps for different files
+// may overlap. The worker discards a transfer after an error, a restart or a few minutes of
 // inactivity.
 struct FileTransferRequest {
   enum class Step : uint8_t {
     // Starts an export by taking a snapshot that has every acknowledged write. `data` is an encoded
     // ShardDescriptor with the vector fields that the shard must have. Served by any replica.
     kExport = 1,
-    kRead = 2,         // Returns the next chunk of the exported file `path` from `offset`.
-    kBeginImport = 3,  // Starts an import into an empty directory.
-    kWrite = 4,        // Writes `data` to the file `path` at `offset`.
+    kRead = 2,  // Returns the next chunk of the exported file `path` from `offset`.
+    // Starts an import of `files`. Returns those that an earlier import into this shard has
+    // received, and the number of points that the shard has.
+    kBeginImport = 3,
+    kWrite = 4,  // Writes `data` to the file `path` at `offset`. `files` may describe that file.
     // Replaces the shard with the written snapshot, and ends the transfer. The shard must belong to
     // a staging collection (one that is still being restored), and this replica must be the only
     // one that the shard has ever had.
@@ -232,6 +244,13 @@ struct FileTransferRequest {
     // as of the first marker that has the transfer's id. A transfer may have seeds of many shards.
     kBeginSeed = 7,
     kFinishSeed = 8,  // Waits for the marker at `read.min_index`, and completes the seed.
+    // The worker itself accesses `target` for the only member of `files`, whose path is `path`.
+    // Returns UNSUPPORTED if it has no such target. An error does not end the transfer.
+    kVerifyStored = 9,  // Reads the target's copy of the file.
+    kUpload = 10,
+    kDownload = 11,
+    // Reports on the step that has the same `path`, at once. It also keeps the transfer active.
+    kGetProgress = 12,
   };
   ShardRoute route;          // Only `route.shard` is used.
   ReadOptions read;          // `consistency` is ignored.
@@ -240,13 +259,36 @@ struct FileTransferRequest {
   std::string path = {};
   uint64_t offset = 0;
   std::string data = {};
+  std::vector<ShardFile> files = {};
+  TargetRef target = {};
+  // For kImport: the version of the cluster map that declares the collection's payload indexes.
+  uint64_t map_version = 0;
 };
 
 struct FileTransferResponse {
-  uint64_t point_count = 0;      // For kExport and kImport.
-  std::vector<ShardFile> files;  // For kExport.
+  uint64_t point_count = 0;      // For kExport, kBeginImport and kImport.
+  std::vector<ShardFile> files;  // For kExport and kBeginImport.
   std::string data;              // For kRead. Empty at the end of the file.
   LogIndex index = {};           // For kFinishSeed: the last log entry that the seed includes.
+  // For kGetProgress: a number that changes while the step advances, or those that it waits for do.
+  uint64_t progress = 0;
+  uint64_t done_bytes = 0;  // For kGetProgress: how much of its file the step has copied.
+};
+
+// A node's own access to backup targets, which its worker uses. Thread-safe.
+class TargetAccess {
+ public:
+  // Receives the number of bytes that were just copied. An error stops the copying.
+  using ProgressCallback = std::function<Status(uint64_t bytes)>;
+
+  virtual ~TargetAccess() = default;
+
+  // Returns how many files the node should copy at a time.
+  virtual int stream_count() const = 0;
+  // Performs kVerifyStored, kUpload or kDownload for the local file `path`. Blocks.
+  virtual Status Copy(FileTransferRequest::Step step, const TargetRef& target,
+                      const ShardFile& file, const std::string& path,
+                      const ProgressCallback& on_progress) = 0;
 };
 
 // A batch of a resharding's feed (model/resharding.h), from the leader of a source to that of a
@@ -288,7 +330,7 @@ class WorkerApi {
   // marker. Served by any replica, and may take minutes. Returns DISK_FULL if there is not enough
   // free space to rewrite the live data.
   virtual void Compact(CompactRequest request, Callback<CompactResult> done) = 0;
-  // kExport and kImport may take minutes. May also fail with CORRUPTION, DISK_FULL or MEMORY_FULL.
+  // A step may take hours. May also fail with CORRUPTION, DISK_FULL or MEMORY_FULL.
   virtual void TransferFiles(FileTransferRequest request, Callback<FileTransferResponse> done) = 0;
 
   // Leader only. Idempotent.

@@ -45,6 +45,7 @@ inline constexpr Feature kRename{3, "renaming a collection"};
 inline constexpr Feature kUndelete{3, "keeping dropped collections"};
 inline constexpr Feature kClone{3, "cloning a collection"};
 inline constexpr Feature kDerivedVectors{3, "derived vector fields"};
+inline constexpr Feature kDirectTransfers{3, "transfers between workers and backup targets"};
 inline constexpr Feature kAutoQuantization{3, "automatic quantization"};
 inline constexpr Feature kEmptiedSources{2, "recovery of a lost source of a resharding"};
 

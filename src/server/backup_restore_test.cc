@@ -28,6 +28,38 @@ using ::testing::ElementsAre;
 using ::testing::IsEmpty;
 using ::testing::SizeIs;
 
+// The system's runtime, with a clock that a test can move forward.
+class FastForwardRuntime final : public Runtime {
+ public:
+  void Advance(Duration duration) { offset_ = offset_.load() + duration; }
+
+  TimePoint Now() const override { return SystemRuntime().Now() + offset_.load(); }
+  int64_t WallTimeMs() const override { return SystemRuntime().WallTimeMs(); }
+  void SleepFor(Duration duration) override { SystemRuntime().SleepFor(duration); }
+  uint64_t NewSeed() override { return SystemRuntime().NewSeed(); }
+  Thread StartThread(const std::string& name, ThreadPriority priority,
+                     std::function<void()> body) override {
+    return SystemRuntime().StartThread(name, priority, std::move(body));
+  }
+
+ private:
+  std::atomic<Duration> offset_{Duration::zero()};
+};
+
+// Calls a function before a worker copies a file.
+struct HookedTargets final : cluster::TargetAccess {
+  int stream_count() const override { return 1; }
+  Status Copy(cluster::FileTransferRequest::Step step, const cluster::TargetRef& target,
+              const ShardFile& file, const std::string& path,
+              const ProgressCallback& on_progress) override {
+    if (before_copy) before_copy(on_progress);
+    return real->Copy(step, target, file, path, on_progress);
+  }
+
+  cluster::TargetAccess* real = nullptr;
+  std::function<void(const ProgressCallback&)> before_copy;
+};
+
 // A cluster of nodes 1 to `node_count`, each running a worker. Node 1 also runs the placement
 // driver, the gateway and the backup engine.
 class BackupCluster {
@@ -65,13 +97,14 @@ class BackupCluster {
         backup::BackupEngine::Open({.default_dir = target_dir, .lease = std::chrono::seconds(5)},
                                    &SystemRuntime(), &metrics_)
             .value();
-    engine->Start({.runtime = &SystemRuntime(),
+    targets.real = engine->target_access();
+    engine->Start({.runtime = &job_runtime,
                    .placement = placement_.get(),
                    .find_worker = find_worker,
                    .cached_map = [this] { return Map(); }});
   }
   ~BackupCluster() {
-    engine.reset();
+    engine->Stop();
     for (Process& process : processes_) process.worker->Stop(SystemRuntime().Now());
     placement_->Stop();
     for (Process& process : processes_) process.host->Stop();
@@ -162,9 +195,14 @@ class BackupCluster {
     options.disk_reserve_bytes = 0;
     options.index_thread_count = 1;
     options.heartbeat_interval = std::chrono::milliseconds(100);
-    process.worker = worker::Worker::Start(options, {&SystemRuntime(), process.host.get(),
-                                                     placement_.get(), &process.metrics})
-                         .value();
+    worker::WorkerEnvironment environment;
+    environment.runtime = &SystemRuntime();
+    environment.host = process.host.get();
+    environment.placement = placement_.get();
+    environment.metrics = &process.metrics;
+    // The files of the other nodes are relayed.
+    if (node == 1) environment.backup_targets = &targets;
+    process.worker = worker::Worker::Start(options, environment).value();
   }
 
   testing::TempDir temp_;
@@ -176,6 +214,8 @@ class BackupCluster {
   std::unique_ptr<placement::Placement> placement_;
 
  public:
+  FastForwardRuntime job_runtime;
+  HookedTargets targets;
   std::unique_ptr<gateway::Gateway> gateway;
   std::unique_ptr<backup::BackupEngine> engine;
 };
@@ -346,6 +386,26 @@ TEST_F(BackupRestoreTest, BacksUpFromAnotherReplicaWhileOneIsDown) {
   ASSERT_EQ(restored.error, OkStatus());
   EXPECT_THAT(restored.warnings, ElementsAre(::testing::HasSubstr("lowered from 3 to 1")));
   ExpectRestored(smaller, "books");
+}
+
+TEST_F(BackupRestoreTest, AJobTimesOutOnlyIfItMakesNoProgress) {
+  std::atomic<int> slow_steps_left = 0;
+  std::atomic<bool> is_stalled = false;
+  BackupCluster cluster(1, target_.path());
+  ASSERT_NO_FATAL_FAILURE(FillAndBackUp(cluster, 1));
+  cluster.targets.before_copy = [&](const cluster::TargetAccess::ProgressCallback& on_progress) {
+    while (is_stalled || slow_steps_left-- > 0) {
+      if (!is_stalled) on_progress(0).IgnoreError();
+      SystemRuntime().SleepFor(std::chrono::milliseconds(200));
+      cluster.job_runtime.Advance(std::chrono::minutes(50));
+    }
+  };
+  slow_steps_left = 6;
+  EXPECT_EQ(cluster.Run(&Service::Create, {}).error, OkStatus());
+  is_stalled = true;
+  const backup::JobInfo job = cluster.Run(&Service::Create, {});
+  is_stalled = false;
+  EXPECT_THAT(job.error.ToString(), ::testing::HasSubstr("no progress for 3600 seconds"));
 }
 
 TEST_F(BackupRestoreTest, HidesAndDropsTheCollectionOfAnInterruptedRestore) {

@@ -464,6 +464,17 @@ std::vector<Setting> RecoverySettings() {
        .repeatable = true,
        .parse = ParseBackupTarget,
        .show = ShowBackupTargets},
+      {.name = "backup-bytes-per-second-max",
+       .value_name = "BYTES",
+       .help = "limit on the rate at which this node writes to and reads from backup targets, for "
+               "backups and restores alike; 0 means no limit",
+       .parse = [](std::string_view value, ServeConfig* config) -> Status {
+         VECTRON_ASSIGN_OR_RETURN(config->backup_bytes_per_second_max,
+                                  ParseBytes(value, 0, uint64_t{1} << 40));
+         return OkStatus();
+       },
+       .show =
+           [](const ServeConfig& config) { return ShowBytes(config.backup_bytes_per_second_max); }},
       BoolSetting(
           "allow-backup-urls",
           "let clients with global manage access give a path or URL in place of a backup "

@@ -83,6 +83,7 @@ struct ServeConfig {
   std::vector<std::pair<std::string, std::string>> labels;
   std::map<std::string, std::string> backup_targets;  // URLs by name
   bool allows_backup_urls = false;
+  uint64_t backup_bytes_per_second_max = 0;  // 0 means no limit.
   std::vector<embedding::ModelConfig> embedding_models;
   std::vector<embedding::ModelConfig> rerank_models;
   std::string log_level = "info";

@@ -246,6 +246,11 @@ Status Node::OpenBackups() {
   if (!is_stateless_) options.default_dir = dir_->backups_path();
   // A backup to the data disk must fail well before the node would reject writes.
   options.default_dir_reserve_bytes = 2 * config_.disk_reserve_bytes;
+  options.bytes_per_second_max = config_.backup_bytes_per_second_max;
+  // A stream to or from S3 buffers a part of 16 MiB.
+  constexpr uint64_t kMemoryBytesPerStream = 256 << 20;
+  options.stream_count = static_cast<int>(
+      std::clamp<uint64_t>(memory_.limit_bytes() / kMemoryBytesPerStream, 1, options.stream_count));
   VECTRON_ASSIGN_OR_RETURN(backups_, backup::BackupEngine::Open(options, runtime_, metrics_.get()));
   return OkStatus();
 }
@@ -430,7 +435,8 @@ Status Node::Open() {
            .memory = &memory_,
            .find_peer = [this](NodeId node) { return network_->workers()->Find(node); },
            .saved_time_revision = [this] { return time_file_->saved_revision(); },
-           .save_map = [this](const cluster::ClusterMapPtr& map) { SaveMap(map); }}));
+           .save_map = [this](const cluster::ClusterMapPtr& map) { SaveMap(map); },
+           .backup_targets = backups_->target_access()}));
   if (network_->server() != nullptr) network_->server()->worker().Attach(worker_.get());
   return OkStatus();
 }

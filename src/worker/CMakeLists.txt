@@ -12,6 +12,7 @@ vectron_library(vectron_worker
     monitoring_reads.cc
     recall_monitor.cc
     recall_tuner.cc
+    received_files.cc
     reclaim_policy.cc
     replica_directories.cc
     request_handler.cc

@@ -414,7 +414,8 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
   return desired.Host(key.replica, std::move(shard));
 }
 
-Status ShardLifecycle::Import(ShardId shard, const std::string& dir) {
+Status ShardLifecycle::Import(ShardId shard, const std::string& dir,
+                              const std::function<Status()>& on_progress) {
   HostedShardPtr hosted;
   {
     MutexLock lock(mutex_);
@@ -425,22 +426,34 @@ Status ShardLifecycle::Import(ShardId shard, const std::string& dir) {
         hosted->info.epoch.conf_version != 1 || hosted->info.replicas.size() != 1) {
       return MakeError(Reason::kUnavailable, "the shard was moved or dropped during the restore");
     }
+    // A restore that was resumed has been faster, and the shard may be about to take writes.
+    if (hosted->shard->Stats().point_count > 0) return OkStatus();
     entries_.at({shard, hosted->replica}).state = State::kOpening;
     RemoveFromTable({shard, hosted->replica});
   }
-  const Status status = RestartFromSnapshot(*hosted, dir);
+  bool is_group_intact = true;
+  const auto destroy_group = [&] {
+    is_group_intact = false;
+    return environment_.host->DestroyGroup(hosted->group());
+  };
+  Status status = hosted->shard->Import(dir, {on_progress, destroy_group});
+  if (status.ok()) status = StartImportedGroup(*hosted);
   MutexLock lock(mutex_);
   Entry& entry = entries_.at({shard, hosted->replica});
-  entry.state = status.ok() ? State::kServing : State::kFailed;
-  entry.failure = status;
-  if (status.ok()) environment_.table->Put(hosted);
+  const bool is_serving = status.ok() || is_group_intact;
+  entry.state = is_serving ? State::kServing : State::kFailed;
+  entry.failure = is_serving ? OkStatus() : status;
+  if (is_serving) environment_.table->Put(hosted);
   AdvanceShard(shard);  // the map may have changed in the meantime
   return status;
 }
 
-Status ShardLifecycle::RestartFromSnapshot(const HostedShard& hosted, const std::string& dir) {
-  VECTRON_RETURN_IF_ERROR(environment_.host->DestroyGroup(hosted.group()));
-  VECTRON_RETURN_IF_ERROR(hosted.shard->RestoreSnapshot(dir));
+uint64_t ShardLifecycle::MapVersion() const {
+  MutexLock lock(mutex_);
+  return map_ != nullptr ? map_->version : 0;
+}
+
+Status ShardLifecycle::StartImportedGroup(const HostedShard& hosted) {
   consensus::GroupOptions group;
   group.group = hosted.group();
   group.self = hosted.replica;

@@ -94,9 +94,13 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
 
   // Replaces the data and the log of a shard with the snapshot in `dir`. The shard must belong to a
   // staging collection, the temporary collection that a backup is restored into. Blocks. Returns
-  // UNAVAILABLE unless this is the only replica that the shard ever had. After any other error or a
-  // crash, the replica stays failed until its collection is dropped. Must not overlap with Stop.
-  Status Import(ShardId shard, const std::string& dir);
+  // UNAVAILABLE unless this is the only replica that the shard ever had. An error or a crash leaves
+  // the replica as it was, except in the last moments: it then stays failed until its collection is
+  // dropped. An error of `on_progress` stops the import. Does nothing if the shard has points.
+  // Must not overlap with Stop.
+  Status Import(ShardId shard, const std::string& dir, const std::function<Status()>& on_progress);
+  // Returns the version of the last map that Apply has received, or 0.
+  uint64_t MapVersion() const;
 
   // Removes a serving shard from the table because it is corrupt or its Raft group stopped. A
   // corrupt shard stays failed until it is replaced or the node restarts, and meanwhile votes as a
@@ -219,7 +223,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   // Returns an error if the replica can be neither reopened nor safely created from what is on
   // disk.
   Status CheckLocalState(const ReplicaKey& key, const DesiredState& desired, bool has_log) const;
-  Status RestartFromSnapshot(const HostedShard& hosted, const std::string& dir);
+  Status StartImportedGroup(const HostedShard& hosted);
   // Closes the replica of a dropped collection once its log is truncated, or at `deadline`.
   void CloseDropped(const ReplicaKey& key, Deadline deadline);
   void Destroy(const ReplicaKey& key);

@@ -274,7 +274,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
   transfers_ = std::make_unique<FileTransfers>(
       FileTransfers::Options{options.dir + kTransfersSuffix, options.disk_reserve_bytes},
       FileTransfers::Environment{environment.runtime, environment.host, &table_, lifecycle_.get(),
-                                 resources_, tracker_});
+                                 resources_, tracker_, environment.backup_targets});
 }
 
 Status WorkerImpl::Initialize() {

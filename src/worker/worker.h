@@ -120,6 +120,7 @@ struct WorkerEnvironment {
   // Called with the current map before a replica is opened or destroyed, so that the map on disk
   // says which files have the points. May be null, and may block.
   std::function<void(const cluster::ClusterMapPtr&)> save_map = nullptr;
+  cluster::TargetAccess* backup_targets = nullptr;  // May be null.
 };
 
 // Hosts shards. Runs the replicas that the cluster map assigns to this node, serves their reads and

@@ -11,6 +11,8 @@ import pytest
 from vectron_tools import vectron_process
 
 DIMENSION = 32
+UPLOADED = 'vectron_backup_transferred_bytes_total{direction="upload"}'
+DOWNLOADED = 'vectron_backup_transferred_bytes_total{direction="download"}'
 
 
 def ok(server, method, path, body=None):

@@ -5,10 +5,20 @@ import urllib.parse
 
 import boto3
 import pytest
-from backup_helpers import backup, backup_names, contents, fill, ok, run_backup, shifted_clock
+from backup_helpers import (
+    DOWNLOADED,
+    UPLOADED,
+    backup,
+    backup_names,
+    contents,
+    fill,
+    ok,
+    run_backup,
+    shifted_clock,
+)
 from fake_aws import ROLE, mock_bucket
 
-from vectron_tools import local_minio
+from vectron_tools import local_cluster, local_minio
 from vectron_tools.local_minio import CREDENTIALS
 
 
@@ -35,6 +45,27 @@ def test_round_trip_to_a_new_server(make_server, target_flag):
     backup(restored, "restore", "second", "--as=resharded", "--shards=3")
     assert contents(restored, "shoes") == contents(restored, "resharded") == shoes
     assert "does not exist" in run_backup(restored, "restore", "first").stderr
+
+
+def test_workers_with_the_target_use_it_and_the_others_are_relayed(binary, tmp_path, target_flag):
+    flag = target_flag.replace("/prefix", "/direct").replace("default=", "s3=")
+    (tmp_path / "keys").write_text(secrets.token_hex(32))
+    flag += f"&key_file={tmp_path}/keys"
+    cluster = local_cluster.Cluster(
+        binary, tmp_path / "nodes", env=CREDENTIALS, node_args=[[flag], [flag]]
+    )
+    try:
+        first, second, third = cluster.up(3).nodes
+        shoes = fill(first, "shoes", 900, shard_number=3, replication_factor=3)
+        restore = ("restore", "first", "--as=copy", "--replication-factor=1")
+        for metric, command in ((UPLOADED, ("create", "first")), (DOWNLOADED, restore)):
+            job = backup(first, *command, "--target=s3")
+            [warning] = job["warnings"]
+            assert "relaying" in warning and "no backup target" in warning
+            assert first.metric(metric) > second.metric(metric) > third.metric(metric) == 0
+        assert contents(third, "copy") == shoes
+    finally:
+        cluster.delete()
 
 
 @pytest.mark.optional

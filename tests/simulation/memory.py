@@ -108,7 +108,17 @@ class MemoryPressure:
         is_restored = self._documents.check_restore(self._cluster.any_node(), name, factor)
         # A copy with one replica does not survive the loss of a disk.
         self._world.wait_until(f"the drop of {name}", lambda: self._drop(name))
+        if not is_restored:
+            self._world.wait_until("the drop of unfinished restores", self._drop_unfinished)
         return is_restored
+
+    def _drop_unfinished(self):
+        """They would wait for hours to be resumed."""
+        status = self._cluster.status()
+        if status is None:
+            return False
+        names = {group.get("collection") or "" for group in status["groups"]}
+        return all(self._drop(name) for name in sorted(names) if name.startswith(".restore-"))
 
     def _drop(self, name):
         path = f"/collections/{name}?force=true"

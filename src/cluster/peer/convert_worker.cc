@@ -293,6 +293,10 @@ VECTRON_MAP_PROTO(ShardFile, peer::FileTransferResponse::File) {
   VECTRON_FIELDS(path, size_bytes, sha256);
 }
 
+VECTRON_MAP_PROTO(cluster::TargetRef, peer::FileTransferRequest::Target) {
+  VECTRON_FIELDS(name, fingerprint, lock_key);
+}
+
 // Requests and responses ----------------------------------------------------------------------
 
 VECTRON_MAP_PROTO(cluster::WriteRequest, peer::WriteRequest) {
@@ -395,12 +399,12 @@ VECTRON_MAP_PROTO(cluster::CompactResult, peer::CompactResult) { VECTRON_FIELDS(
 
 VECTRON_MAP_PROTO(cluster::FileTransferRequest, peer::FileTransferRequest) {
   using Step = cluster::FileTransferRequest::Step;
-  VECTRON_FIELDS(route, read, path, offset, data);
+  VECTRON_FIELDS(route, read, path, offset, data, files, target, map_version);
   VECTRON_FIELD(transfer, value.transfer_id);
-  VECTRON_ENUM_FIELD(step, value.step, Step::kExport, Step::kFinishSeed);
+  VECTRON_ENUM_FIELD(step, value.step, Step::kExport, Step::kGetProgress);
 }
 VECTRON_MAP_PROTO(cluster::FileTransferResponse, peer::FileTransferResponse) {
-  VECTRON_FIELDS(point_count, files, data, index);
+  VECTRON_FIELDS(point_count, files, data, index, progress, done_bytes);
 }
 
 VECTRON_MAP_PROTO(cluster::FeedRequest, peer::FeedRequest) { VECTRON_FIELDS(target, batch); }

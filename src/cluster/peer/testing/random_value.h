@@ -62,7 +62,7 @@ class RandomFiller {
   void Fill(VectorKind* value) { FillEnum(value, 1, 3); }
   void Fill(UpdateMode* value) { FillEnum(value, 1, 3); }
   void Fill(Access* value) { FillEnum(value, 0, 3); }
-  void Fill(cluster::FileTransferRequest::Step* value) { FillEnum(value, 1, 6); }
+  void Fill(cluster::FileTransferRequest::Step* value) { FillEnum(value, 1, 12); }
   void Fill(ChangeIdSet::Kind* value) { FillEnum(value, 1, 5); }
   void Fill(ExampleScoring::Kind* value) { FillEnum(value, 1, 5); }
 
