@@ -380,7 +380,7 @@ Status FileTransfers::Import(Call* call, cluster::FileTransferResponse* response
   VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<shard::SnapshotStore> store,
                            shard::SnapshotStore::Open(dir, *descriptor, environment_.resources));
   const auto on_progress = [this, call] { return Advance(call); };
-  VECTRON_RETURN_IF_ERROR(store->PrepareForImport(on_progress));
+  VECTRON_RETURN_IF_ERROR(store->PrepareForImport(environment_.runtime, on_progress));
   store.reset();
   VECTRON_RETURN_IF_ERROR(environment_.lifecycle->Import(request.route.shard, dir, on_progress));
   received_.Remove(request.route.shard);

@@ -149,7 +149,9 @@ TEST_F(VectorChangeTest, CompactsAndExportsAfterAFieldIsRemoved) {
   EXPECT_FALSE(SnapshotStore::Open(dir, options_.descriptor, resources_).ok());
   const auto store = SnapshotStore::Open(dir, {.vectors = desired_}, resources_);
   ASSERT_TRUE(store.ok()) << store.status();
-  EXPECT_TRUE((*store)->PrepareForImport().ok());  // fails if vectors of the removed field remain
+  EXPECT_TRUE((*store)
+                  ->PrepareForImport(&SystemRuntime())
+                  .ok());  // fails if vectors of the removed field remain
 }
 
 TEST_F(VectorChangeTest, DescriptorInTheLogOverridesTheOneThatTheReplicaWasCreatedWith) {

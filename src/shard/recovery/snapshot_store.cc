@@ -4,9 +4,11 @@
 #include <xxhash.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cmath>
 #include <limits>
 #include <utility>
+#include <vector>
 
 #include "base/json_object.h"
 #include "model/limits.h"
@@ -24,6 +26,8 @@ namespace {
 constexpr LogIndex kImportedIndexMax{uint64_t{1} << 56};
 // Likewise for the points' numbers, of which an IVF list stores 48 bits.
 constexpr Number kImportedNumberMax = Number{1} << 46;
+constexpr int kCheckThreadsMax = 8;
+constexpr uint64_t kCheckPartsPerField = 32;
 // Imported payloads are checked against the highest limits that a server can be configured with.
 constexpr JsonLimits kImportedPayloadLimits{std::numeric_limits<size_t>::max(), kPayloadDepthMax};
 
@@ -33,9 +37,10 @@ bool MatchesCollection(const ShardDescriptor& stored, const ShardDescriptor& exp
 }
 
 // The read path assumes that stored vectors are valid, because the write path validates them.
-// Imported vectors bypass the write path, so they are validated here.
-Status CheckStoredVectors(const Store& store, const std::function<Status()>& on_entry) {
-  storage::IterateOptions options;
+// Imported vectors bypass the write path, so they are validated here. An empty bound means none.
+Status CheckStoredVectors(const Store& store, const std::string& begin, const std::string& end,
+                          const std::function<Status()>& on_entry) {
+  storage::IterateOptions options{.lower_bound = begin, .upper_bound = end};
   options.read.fill_cache = false;
   options.readahead_bytes = 1 << 20;
   const auto it = store.database().NewIterator(Store::kVectors, std::move(options));
@@ -89,6 +94,38 @@ Status CheckNumbers(const Store& store, const StoreState& state, uint64_t key_su
   return agrees ? OkStatus() : MissingRecordError(store);
 }
 
+// Returns a function to call for each entry of a scan, which calls `on_progress` now and then.
+std::function<Status()> ForEveryFewEntries(const std::function<Status()>& on_progress) {
+  return [&on_progress, count = uint64_t{0}]() mutable {
+    return count++ % kRecordsPerRead == 0 ? on_progress() : OkStatus();
+  };
+}
+
+// Reading all vectors takes about as long as copying them, so it runs on several cores. `splits`
+// has the keys of some points, in order, which divide the vectors of each field into parts.
+Status CheckVectorsAndNumbers(const Store& store, const StoreState& state, uint64_t key_sum,
+                              const std::vector<std::string>& splits, Runtime* runtime,
+                              const std::function<Status()>& on_progress) {
+  std::vector<std::string> bounds = {""};
+  for (size_t field_number = 0; field_number < store.schema().size(); ++field_number) {
+    for (const std::string& key : splits) bounds.push_back(VectorKey(field_number, key));
+  }
+  bounds.emplace_back();
+  // Part 0 is the numbers, and part i the vectors from bounds[i - 1] to bounds[i].
+  std::atomic<size_t> next_part = store.lacks_numbers() ? 1 : 0;
+  std::vector<Status> results(std::min(UsableCores(), kCheckThreadsMax));
+  runtime->RunInParallel("import-check", static_cast<int>(results.size()), [&](int thread) {
+    const std::function<Status()> on_entry = ForEveryFewEntries(on_progress);
+    for (size_t i = next_part++; i < bounds.size(); i = next_part++) {
+      results[thread] = i == 0 ? CheckNumbers(store, state, key_sum, on_entry)
+                               : CheckStoredVectors(store, bounds[i - 1], bounds[i], on_entry);
+      if (!results[thread].ok()) next_part = bounds.size();
+    }
+  });
+  for (const Status& result : results) VECTRON_RETURN_IF_ERROR(result);
+  return OkStatus();
+}
+
 // Stores `state`, and removes what concerns only the clients and the reshardings of the original.
 void DetachFromOriginal(StoreState state, storage::WriteBatch* batch) {
   state.resharding = {};
@@ -119,7 +156,8 @@ StatusOr<std::unique_ptr<SnapshotStore>> SnapshotStore::Open(
   return std::unique_ptr<SnapshotStore>(new SnapshotStore(dir, std::move(store)));
 }
 
-Status SnapshotStore::PrepareForImport(const std::function<Status()>& on_progress) {
+Status SnapshotStore::PrepareForImport(Runtime* runtime,
+                                       const std::function<Status()>& on_progress) {
   VECTRON_ASSIGN_OR_RETURN(StoreState state, store_->ReadState());
   if (state.applied() == LogIndex() || state.applied() > kImportedIndexMax ||
       state.totals.next_number == 0 || state.totals.next_number > kImportedNumberMax) {
@@ -132,9 +170,10 @@ Status SnapshotStore::PrepareForImport(const std::function<Status()>& on_progres
       return Corruption("a vector field was added or removed at an invalid log index");
     }
   }
-  const std::function<Status()> on_entry = [&on_progress, count = uint64_t{0}]() mutable {
-    return count++ % kRecordsPerRead == 0 ? on_progress() : OkStatus();
-  };
+  const std::function<Status()> on_entry = ForEveryFewEntries(on_progress);
+  const uint64_t points_per_part = state.hash.point_count / kCheckPartsPerField + 1;
+  std::vector<std::string> splits;
+  uint64_t count = 0;
   PointTotals totals{.next_number = state.totals.next_number};
   uint64_t key_sum = 0;
   VECTRON_RETURN_IF_ERROR(ForEachRecord([&](const PointId& id, std::string_view key,
@@ -148,11 +187,12 @@ Status SnapshotStore::PrepareForImport(const std::function<Status()>& on_progres
                              ReadExactVectorBytes(*store_, key, record.header, nullptr));
     totals.Count(LiveHeader(record.header, store_->schema()), bytes, 1);
     key_sum += HashOfNumber(0, key);
+    if (++count % points_per_part == 0 && splits.size() < kCheckPartsPerField)
+      splits.emplace_back(key);
     return on_entry();
   }));
-  VECTRON_RETURN_IF_ERROR(CheckStoredVectors(*store_, on_entry));
-  if (!store_->lacks_numbers())
-    VECTRON_RETURN_IF_ERROR(CheckNumbers(*store_, state, key_sum, on_entry));
+  VECTRON_RETURN_IF_ERROR(
+      CheckVectorsAndNumbers(*store_, state, key_sum, splits, runtime, on_progress));
   state.totals = totals;
   state.fence = {};
   state.last_write = {};

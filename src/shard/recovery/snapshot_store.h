@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "base/error.h"
+#include "base/runtime.h"
 #include "model/point.h"
 #include "shard/store/shard_descriptor.h"
 #include "storage/shared_resources.h"
@@ -37,8 +38,9 @@ class SnapshotStore {
   // writes, and its part in reshardings. Keeps the applied Raft log index, because the stored
   // versions of points and id sets are log indexes, and later writes must get higher ones.
   //
-  // Calls `on_progress` regularly, and stops if that returns an error.
-  Status PrepareForImport(const std::function<Status()>& on_progress = [] { return OkStatus(); });
+  // Calls `on_progress` regularly, from several threads, and stops if that returns an error.
+  Status PrepareForImport(
+      Runtime* runtime, const std::function<Status()>& on_progress = [] { return OkStatus(); });
   // For a snapshot that this node has written, and that therefore needs no validation. Durably
   // removes the sessions and the shard's part in reshardings, and keeps all else.
   Status PrepareForClone();

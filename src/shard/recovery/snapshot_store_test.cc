@@ -28,7 +28,7 @@ class SnapshotStoreTest : public ShardFixture {
   Status PrepareForImport() {
     VECTRON_ASSIGN_OR_RETURN(const auto store,
                              SnapshotStore::Open(snapshot_, options_.descriptor, resources_));
-    return store->PrepareForImport();
+    return store->PrepareForImport(&SystemRuntime());
   }
 
   const std::string snapshot_ = dir_.Join("snapshot");
