@@ -36,7 +36,7 @@ struct RestorePlan {
   uint32_t shard_count = 0;  // To which the backup's shards are split or merged, unless it is 0.
   model::Expiry expiry;
   std::string expiry_warning = {};
-  std::string resume_key = {};  // The same for two restores if they stage the same collection.
+  ResumeKey resume_key = {};
 };
 
 Status CheckSameVectors(const CollectionConfig& restored, const CollectionConfig& existing) {
@@ -412,6 +412,28 @@ Status RestoreBatch(std::span<const RestorePlan> plans, const RestoreContext& co
   return status;
 }
 
+ResumeKey ResumeKeyOf(const CollectionBackup& source, const std::string& manifest_hash,
+                      const RestoreOptions& options) {
+  const CollectionConfig& config = source.settings.config;
+  const bool is_provisional = config.is_replication_provisional && options.replication_factor == 0;
+  return {Sha256Hex(fmt::format("{}/{}/{}/{}/{}", manifest_hash, config.name, options.new_name,
+                                options.shard_count, is_provisional)),
+          options.collection.empty()};
+}
+
+// Returns how many of the backup's first collections an interrupted restore has published. It
+// stages a batch only after it has published all earlier ones.
+size_t CountPublished(const Manifest& manifest, const std::string& manifest_hash,
+                      const RestoreOptions& options, const cluster::ClusterMap& map) {
+  if (!options.collection.empty()) return 0;
+  for (size_t i = manifest.collections.size(); i-- > kStagedCollectionsMax;) {
+    if (HasStagingOfWholeBackup(map,
+                                ResumeKeyOf(manifest.collections[i], manifest_hash, options).hash))
+      return i - i % kStagedCollectionsMax;
+  }
+  return 0;
+}
+
 Status RestoreApiKeys(const std::vector<ApiKey>& keys, const ClusterAccess& cluster, Job* job) {
   job->SetPhase("restoring the API keys");
   for (const ApiKey& key : keys) {
@@ -454,8 +476,15 @@ Status RestoreBackup(const RestoreOptions& options, const ClusterAccess& cluster
   const std::string selected = ResolveSourceName(options.collection, manifest, *map);
   std::set<std::string> destinations;
   const std::string manifest_hash = Sha256Hex(EncodeManifest(manifest));
+  const size_t published_count = CountPublished(manifest, manifest_hash, options, *map);
+  size_t skipped_count = 0;
   std::vector<RestorePlan> plans;
-  for (const CollectionBackup& source : manifest.collections) {
+  for (size_t i = 0; i < manifest.collections.size(); ++i) {
+    const CollectionBackup& source = manifest.collections[i];
+    if (i < published_count && map->collections.contains(source.settings.config.name)) {
+      ++skipped_count;
+      continue;
+    }
     if (!selected.empty() && selected != source.settings.config.name) continue;
     VECTRON_ASSIGN_OR_RETURN(plans.emplace_back(), PlanRestore(source, options, *map));
     if (const std::string& name = plans.back().config.name; !destinations.insert(name).second) {
@@ -464,15 +493,16 @@ Status RestoreBackup(const RestoreOptions& options, const ClusterAccess& cluster
                       "is now an alias: restore them one at a time",
                       name));
     }
-    RestorePlan& plan = plans.back();
-    PauseIfStampsAreWrong(manifest, cluster, &plan);
-    plan.resume_key = Sha256Hex(
-        fmt::format("{}/{}/{}/{}/{}", manifest_hash, source.settings.config.name, plan.config.name,
-                    plan.shard_count, plan.config.is_replication_provisional));
+    PauseIfStampsAreWrong(manifest, cluster, &plans.back());
+    plans.back().resume_key = ResumeKeyOf(source, manifest_hash, options);
     job->Update([&](JobInfo& info) {
       info.total_shard_count += static_cast<uint32_t>(source.shards.size());
       for (const ShardBackup& shard : source.shards) info.total_bytes += shard.size_bytes();
     });
+  }
+  if (skipped_count > 0) {
+    job->Warn(fmt::format("skipping {} collections that the interrupted restore has completed",
+                          skipped_count));
   }
   if (plans.empty() && !options.collection.empty()) {
     return MakeError(
@@ -481,10 +511,15 @@ Status RestoreBackup(const RestoreOptions& options, const ClusterAccess& cluster
   }
   ShardCopier copier(&cluster, job, std::move(copy_options));
   const RestoreContext context{options, cluster, lease, repository, &copier, job};
+  // CountPublished relies on batches that depend only on the positions in the backup.
+  const auto batch_of = [&manifest](const RestorePlan& plan) {
+    return static_cast<size_t>(plan.source - manifest.collections.data()) / kStagedCollectionsMax;
+  };
   for (std::span<const RestorePlan> rest = plans; !rest.empty();) {
-    const auto batch = rest.first(std::min(rest.size(), kStagedCollectionsMax));
-    VECTRON_RETURN_IF_ERROR(RestoreBatch(batch, context));
-    rest = rest.subspan(batch.size());
+    size_t count = 1;
+    while (count < rest.size() && batch_of(rest[count]) == batch_of(rest[0])) ++count;
+    VECTRON_RETURN_IF_ERROR(RestoreBatch(rest.first(count), context));
+    rest = rest.subspan(count);
   }
   return options.api_keys ? RestoreApiKeys(manifest.api_keys, cluster, job) : OkStatus();
 }

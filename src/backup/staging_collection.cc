@@ -107,8 +107,16 @@ Status CheckNameIsFree(const std::string& name, bool replace, const cluster::Clu
   return OkStatus();
 }
 
+bool HasStagingOfWholeBackup(const cluster::ClusterMap& map, const std::string& hash) {
+  for (const auto& [name, info] : map.collections) {
+    if (IsStagingName(name) && HasMetadata(info, "resume_key", hash))
+      return HasMetadata(info, "scope", "backup");
+  }
+  return false;
+}
+
 StagingCollection::StagingCollection(const ClusterAccess* cluster, Job* job, std::string name,
-                                     std::string resume_key)
+                                     ResumeKey resume_key)
     : cluster_(*cluster),
       job_(*job),
       name_(std::move(name)),
@@ -116,11 +124,11 @@ StagingCollection::StagingCollection(const ClusterAccess* cluster, Job* job, std
       owner_(fmt::format("{:016x}", cluster->runtime->NewSeed())) {}
 
 StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Open(
-    const ClusterAccess* cluster, Job* job, const std::string& resume_key,
+    const ClusterAccess* cluster, Job* job, const ResumeKey& resume_key,
     cluster::CollectionSettings settings, Duration lease) {
   VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster->ReadMap(job));
   for (const auto& [name, info] : map->collections) {
-    if (!IsStagingName(name) || !HasMetadata(info, "resume_key", resume_key)) continue;
+    if (!IsStagingName(name) || !HasMetadata(info, "resume_key", resume_key.hash)) continue;
     auto resumed = TakeOver(cluster, job, info, resume_key, lease);
     if (!resumed.ok() || *resumed != nullptr) return resumed;
   }
@@ -138,7 +146,7 @@ StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Open(
 
 StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::TakeOver(
     const ClusterAccess* cluster, Job* job, const cluster::CollectionInfo& info,
-    const std::string& resume_key, Duration lease) {
+    const ResumeKey& resume_key, Duration lease) {
   const std::string& name = info.config.name;
   std::unique_ptr<StagingCollection> staging(new StagingCollection(cluster, job, name, resume_key));
   staging->is_kept_ = true;
@@ -165,7 +173,7 @@ StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::TakeOver(
 StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Clone(
     const ClusterAccess* cluster, Job* job, cluster::CloneCollection change, Duration lease) {
   std::unique_ptr<StagingCollection> staging(
-      new StagingCollection(cluster, job, MakeStagingName(cluster->runtime->NewSeed()), ""));
+      new StagingCollection(cluster, job, MakeStagingName(cluster->runtime->NewSeed()), {}));
   const std::string& name = change.staging_name = staging->name_;
   VECTRON_RETURN_IF_ERROR(staging->ApplyChange(change));
   staging->HoldLease(lease);
@@ -183,14 +191,16 @@ Status StagingCollection::WaitUntilOpen() {
 }
 
 std::string StagingCollection::MakeMetadata(uint64_t map_version) const {
-  if (resume_key_.empty()) return fmt::format(R"({{"renewed_at_version":{}}})", map_version);
-  return fmt::format(R"({{"renewed_at_version":{},"resume_key":"{}","owner":"{}","state":"{}"}})",
-                     map_version, resume_key_, owner_, is_imported_ ? "imported" : "importing");
+  if (resume_key_.hash.empty()) return fmt::format(R"({{"renewed_at_version":{}}})", map_version);
+  return fmt::format(R"({{"renewed_at_version":{},"resume_key":"{}","owner":"{}","state":"{}",)"
+                     R"("scope":"{}"}})",
+                     map_version, resume_key_.hash, owner_, is_imported_ ? "imported" : "importing",
+                     resume_key_.is_whole_backup ? "backup" : "collection");
 }
 
 bool StagingCollection::IsTakenOver(const cluster::ClusterMap& map) const {
   const auto found = map.collections.find(name_);
-  return !resume_key_.empty() && found != map.collections.end() &&
+  return !resume_key_.hash.empty() && found != map.collections.end() &&
          !HasMetadata(found->second, "owner", owner_);
 }
 

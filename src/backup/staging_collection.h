@@ -19,6 +19,16 @@ namespace vectron::backup {
 // Detects a name conflict early. Otherwise, a job would fail only in its last step, Publish.
 Status CheckNameIsFree(const std::string& name, bool replace, const cluster::ClusterMap& map);
 
+// Says which restore a staging collection belongs to.
+struct ResumeKey {
+  std::string hash;  // In hex. The same for two restores if they stage the same collection.
+  bool is_whole_backup = false;  // Whether the restore is of all collections in its backup.
+};
+
+// Whether `map` has a staging collection with this ResumeKey::hash from a restore of a whole
+// backup.
+bool HasStagingOfWholeBackup(const cluster::ClusterMap& map, const std::string& hash);
+
 // The hidden collection that a restore or a clone fills and publishes (IsStagingName). This object
 // holds a lease on the collection, which a background thread renews by changing the collection's
 // metadata. If the process dies, the metadata stops changing, and a StagingReaper drops the
@@ -28,11 +38,11 @@ class StagingCollection {
  public:
   static constexpr std::chrono::hours kResumeWindow{6};
 
-  // Takes over the collection that an earlier restore has opened with the same `resume_key`, which
-  // consists of hex digits. If there is none, or it has lost a replica, creates one with
-  // `settings`, whose name is ignored. `cluster` and `job` must outlive the result.
+  // Takes over the collection that an earlier restore has opened with the same `resume_key.hash`.
+  // If there is none, or it has lost a replica, creates one with `settings`, whose name is ignored.
+  // `cluster` and `job` must outlive the result.
   static StatusOr<std::unique_ptr<StagingCollection>> Open(const ClusterAccess* cluster, Job* job,
-                                                           const std::string& resume_key,
+                                                           const ResumeKey& resume_key,
                                                            cluster::CollectionSettings settings,
                                                            Duration lease);
   // Creates one whose shards start from seeds. Fills in `change.staging_name`, and returns once
@@ -64,13 +74,12 @@ class StagingCollection {
   Status Publish(cluster::PublishCollection change);
 
  private:
-  StagingCollection(const ClusterAccess* cluster, Job* job, std::string name,
-                    std::string resume_key);
+  StagingCollection(const ClusterAccess* cluster, Job* job, std::string name, ResumeKey resume_key);
   // Returns null unless the collection can be resumed.
   static StatusOr<std::unique_ptr<StagingCollection>> TakeOver(const ClusterAccess* cluster,
                                                                Job* job,
                                                                const cluster::CollectionInfo& info,
-                                                               const std::string& resume_key,
+                                                               const ResumeKey& resume_key,
                                                                Duration lease);
   std::string MakeMetadata(uint64_t map_version) const;
   bool IsTakenOver(const cluster::ClusterMap& map) const;
@@ -86,8 +95,8 @@ class StagingCollection {
   Job& job_;
   const std::string name_;
   cluster::CollectionInfo info_;
-  const std::string resume_key_;  // Empty for a clone.
-  const std::string owner_;       // Identifies this object in the metadata.
+  const ResumeKey resume_key_;  // Its hash is empty for a clone.
+  const std::string owner_;     // Identifies this object in the metadata.
   std::atomic<bool> is_imported_{false};
   bool is_kept_ = false;  // Also if it was published.
   std::optional<PeriodicTask> renewal_;

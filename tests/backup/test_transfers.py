@@ -279,6 +279,24 @@ def test_a_restore_continues_after_a_crash_within_a_shard(make_server, targets):
     assert not hidden_collections(server) and not list(received.iterdir())
 
 
+def test_a_restore_skips_the_batch_that_it_has_published(make_server, targets):
+    source = make_server(*targets, name="source").start()
+    points = fill_with_files(source)
+    for number in range(32):
+        ok(source, "PUT", f"/collections/a{number:02}", {"vectors": {}})
+    backup(source, "create", "first")
+    source.kill9()
+
+    server = make_server(*targets, "--backup-bytes-per-second-max=700KiB").start()
+    start_job(server, "/backups/first/restore", {})
+    wait_until(lambda: exists(server, "a31") and hidden_collections(server), interval_s=0.02)
+    server.kill9()
+    server = make_server(*targets).start()
+    job = backup(server, "restore", "first")
+    assert points_of(server, "c") == points
+    assert job["collections"] == ["c"] and "skipping 32" in job["warnings"][0]
+
+
 def test_an_unwanted_restore_leaves_nothing(make_server, targets):
     source = make_server(*targets, name="source").start()
     fill_with_files(source)
