@@ -17,11 +17,19 @@ constexpr uint64_t kLogBytesLimitMin = 1 << 20;
 // Delay before asking the state machine to flush again, if the previous request did not advance
 // its durable index (the last log index whose effects it has persisted).
 constexpr std::chrono::seconds kFlushRetryInterval{10};
+// Longer than the pauses of a steady workload, whose flushes would otherwise write small files.
+constexpr std::chrono::seconds kQuietTime{15};
 
 }  // namespace
 
 bool LogTruncator::ExceedsRetentionLimit() const {
   return services_->log->GroupBytes(replica_->group()) > kLaggingLogFactor * LogBytesLimit();
+}
+
+void LogTruncator::UpdateQuiet(bool is_hibernated, TimePoint now) {
+  const LogIndex last_index = node_->GetStatus().last_index;
+  if (std::exchange(last_index_, last_index) != last_index) last_index_seen_at_ = now;
+  is_quiet_ = is_hibernated && now - last_index_seen_at_ >= kQuietTime;
 }
 
 // Returns this group's log size limit. All groups on the node share `log_bytes_total` equally.
@@ -35,6 +43,12 @@ uint64_t LogTruncator::LogBytesLimit() const {
 // many to retain: the number of average-sized entries that fill half the log size limit, up to
 // kTruncateThresholdEntries.
 uint64_t LogTruncator::FollowerRetainedEntries(uint64_t entries, uint64_t bytes) const {
+  // A leader hibernates only when every replica that it can reach has all entries.
+  const auto& nodes = node_->membership().nodes;
+  const auto is_unreachable = [&](const auto& peer) { return peers_->IsUnreachable(peer.first); };
+  if (is_quiet_ && bytes > kLogBytesLimitMin &&
+      std::none_of(nodes.begin(), nodes.end(), is_unreachable))
+    return 0;
   return std::min(kTruncateThresholdEntries, entries * (LogBytesLimit() / 2) / bytes);
 }
 
@@ -85,8 +99,9 @@ std::optional<LogTruncator::Plan> LogTruncator::MakePlan() const {
 }
 
 void LogTruncator::RequestFlushIfNeeded(const Plan& plan, TimePoint now) {
+  const uint64_t limit = is_quiet_ ? std::min(LogBytesLimit(), kLogBytesLimitMin) : LogBytesLimit();
   const bool is_large =
-      plan.bytes > LogBytesLimit() || plan.entries > services_->options->flush_threshold_entries;
+      plan.bytes > limit || plan.entries > services_->options->flush_threshold_entries;
   const bool must_free_space = services_->disk_full() && plan.bytes >= kTruncateThresholdBytes;
   if (!is_large && !must_free_space) return;
   // A flush helps only with entries that are applied but not yet durable. Skip it if there are

@@ -19,6 +19,10 @@ namespace vectron::consensus {
 // can be truncated, and requests a state machine flush when that would allow more truncation. The
 // caller performs the truncation.
 //
+// A group is *quiet* while it is hibernated and has had no new entry for a while, as after a load.
+// It then flushes and gives up all entries that no replica needs, even though it is within its
+// limit.
+//
 // Invariants:
 // - The truncation point never exceeds the state machine's durable index or the Raft core's
 //   applied index.
@@ -55,6 +59,8 @@ class LogTruncator {
   // Returns true if the log exceeds the maximum size that a leader retains for a lagging follower.
   bool ExceedsRetentionLimit() const;
 
+  // Call before MakePlan.
+  void UpdateQuiet(bool is_hibernated, TimePoint now);
   // Returns nullopt if the log is empty.
   std::optional<Plan> MakePlan() const;
   // Requests a flush if the log in `plan` is too large and a flush would let it shrink.
@@ -77,6 +83,10 @@ class LogTruncator {
   LogIndex requested_truncation_index_;
   // Durable index and time of the last flush request.
   std::optional<std::pair<LogIndex, TimePoint>> last_flush_request_;
+  // The last index of the log, and when UpdateQuiet first saw it.
+  LogIndex last_index_;
+  TimePoint last_index_seen_at_;
+  bool is_quiet_ = false;
 };
 
 }  // namespace vectron::consensus

@@ -1032,7 +1032,10 @@ bool LogStore::ShouldCompactOldestSegment() const {
   // Many live entries are usually about to be truncated, so copying them would be wasted. But those
   // of an idle or stopped group are not, and must not keep all later segments.
   const uint64_t factor = oldest.live_bytes <= options_.segment_bytes / 4 ? 1 : 4;
-  return total > factor * (2 * live + options_.segment_bytes);
+  if (total > factor * (2 * live + options_.segment_bytes)) return true;
+  // A log that is almost all obsolete, as it is after a load, need not fill a segment first.
+  constexpr uint64_t kObsoleteBytesMin = 16 << 20;
+  return total > 16 * live + kObsoleteBytesMin && HasSpaceForHeadroom();
 }
 
 Status LogStore::CopyOldestSegmentEntries(LogBatch* batch, uint64_t bytes_max) const {

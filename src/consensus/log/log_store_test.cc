@@ -281,6 +281,18 @@ TEST_F(LogStoreTest, IdleLogShrinksImmediatelyAfterTruncation) {
   EXPECT_EQ(store_->GetState(kA)->truncated_index, LogIndex(95));
 }
 
+TEST_F(LogStoreTest, ObsoleteLogShrinksBeforeItsSegmentIsFull) {
+  Open();
+  Append(kB, 1, 1, {"old"});
+  for (uint64_t i = 1; i <= 20; ++i) Append(kA, i, 1, {std::string(1 << 20, 'x')});
+  LogBatch batch;
+  batch.Truncate(kA, LogIndex(20), Term(1));
+  Write(std::move(batch));
+  EXPECT_LE(store_->disk_bytes(), 100'000u);
+  Open();
+  EXPECT_EQ(Read(kB, 1, 1), "old");
+}
+
 TEST_F(LogStoreTest, IdleLogShrinksWithLiveEntriesInSeveralSegments) {
   options_.segment_bytes = 100'000;
   Open();

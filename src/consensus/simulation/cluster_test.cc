@@ -478,6 +478,50 @@ TEST_F(ClusterTest, FollowersTruncateLargeLog) {
   }
 }
 
+TEST_F(ClusterTest, QuietGroupGivesUpItsLogWithoutWaking) {
+  SimCluster cluster(Nodes(3));
+  const std::string large(200 << 10, 'x');
+  for (int i = 0; i < 10; ++i) {
+    ASSERT_TRUE(cluster.Write(kGroup, fmt::format("{} {}", i, large)).has_value());
+  }
+  // Occasional writes are a steady workload, although the group hibernates between them.
+  for (int i = 0; i < 4; ++i) {
+    ASSERT_TRUE(cluster.Write(kGroup, fmt::format("small {}", i)).has_value());
+    cluster.Run(seconds(10));
+  }
+  for (int node = 1; node <= 3; ++node)
+    EXPECT_EQ(cluster.machine(node, kGroup).flush_request_count(), 0) << "node " << node;
+
+  const uint64_t message_count = cluster.network().message_count();
+  cluster.Run(seconds(30));
+  EXPECT_EQ(cluster.network().message_count(), message_count);
+  for (int node = 1; node <= 3; ++node) {
+    EXPECT_EQ(cluster.host(node).log().GroupBytes(kGroup), 0u) << "node " << node;
+    EXPECT_EQ(cluster.machine(node, kGroup).flush_request_count(), 1) << "node " << node;
+  }
+  cluster.Crash(cluster.LeaderOf(kGroup));
+  ASSERT_TRUE(cluster.Write(kGroup, "last").has_value());
+  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 15); }));
+}
+
+TEST_F(ClusterTest, QuietGroupKeepsItsLogForAReplicaThatIsDown) {
+  SimCluster cluster(Nodes(3));
+  ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
+  const int leader = cluster.LeaderOf(kGroup);
+  const int down = leader % 3 + 1;
+  cluster.Crash(down);
+  const std::string large(200 << 10, 'x');
+  for (int i = 0; i < 10; ++i) {
+    ASSERT_TRUE(cluster.Write(kGroup, fmt::format("{} {}", i, large)).has_value());
+  }
+  cluster.Run(seconds(30));
+  // The other follower has to send the entries.
+  cluster.Crash(leader);
+  cluster.Restart(down);
+  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 11); }));
+  EXPECT_EQ(cluster.machine(down, kGroup).restore_count(), 0);
+}
+
 // A hibernating group sends no heartbeats, as in TiKV.
 TEST_F(ClusterTest, IdleGroupsHibernateUntilNeeded) {
   SimCluster::Options options = Nodes(3);
