@@ -122,6 +122,7 @@ struct SearchScope {
 enum class SaveRule : uint8_t {
   kIfDue,          // Save it if enough has changed to justify the writing.
   kIfWorthwhile,   // Save it if that spares the next start noticeable work.
+  kAtShutdown,     // Save it unless the next start would repeat almost no work.
   kErase,          // Save it so that no file contains any data of a dead point.
   kErasePayloads,  // Like kErase, when no vector has been deleted or replaced.
 };

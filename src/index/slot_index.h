@@ -330,6 +330,7 @@ template <typename Structure>
 bool SlotIndex<Structure>::IsSaveDue(SaveRule rule) {
   if (!is_current) return false;
   if (rule == SaveRule::kErase) return !saved().files.empty();
+  if (rule == SaveRule::kAtShutdown) return policy_.IsWorthwhileAtShutdown(Counts());
   return rule == SaveRule::kIfDue ? policy_.IsDue(Counts(), context_->runtime->Now())
                                   : policy_.IsWorthwhile(Counts());
 }

@@ -215,7 +215,7 @@ Status Shard::Close() {
   if (const std::shared_ptr<ShardState> current = loaded_state()) {
     current->pinned_views.DropUpTo(AppliedIndex());
     VECTRON_RETURN_IF_ERROR(current->database().Flush());
-    VECTRON_RETURN_IF_ERROR(SaveIndexes(*current, SaveRule::kIfWorthwhile));
+    VECTRON_RETURN_IF_ERROR(SaveIndexes(*current, SaveRule::kAtShutdown));
   }
   // A large shard that is in use gets no summary. So the next start loads it before the node is
   // ready, and a rolling restart does not leave all of its replicas unloaded.

@@ -10,6 +10,9 @@ constexpr std::chrono::milliseconds kSamplePeriod{500};
 // A backlog of up to 1/64 of all vectors is negligible: inserting that many into the graph after a
 // restart is cheaper than writing another checkpoint.
 constexpr uint64_t kBacklogDivisor = 64;
+// A shutdown does not rewrite a graph for the sake of a few vectors either.
+constexpr uint64_t kShutdownDivisor = 1024;
+constexpr uint64_t kShutdownUnsavedMin = 16;
 
 }  // namespace
 
@@ -58,11 +61,20 @@ bool CheckpointPolicy::HasEnoughChanges(const IndexCounts& index) const {
              options_.changed_fraction * static_cast<double>(index.vector_count);
 }
 
-bool CheckpointPolicy::IsWorthwhile(const IndexCounts& index) const {
+bool CheckpointPolicy::HasMoreUnsavedThan(const IndexCounts& index, uint64_t count) const {
   MutexLock lock(mutex_);
   if (!checkpoint_.has_value()) return index.vector_count > 0;
-  return index.change_count - checkpoint_->change_count + IndexedSinceCheckpoint(index) >
-         index.vector_count / kBacklogDivisor;
+  return index.change_count - checkpoint_->change_count + IndexedSinceCheckpoint(index) > count;
+}
+
+bool CheckpointPolicy::IsWorthwhile(const IndexCounts& index) const {
+  return HasMoreUnsavedThan(index, index.vector_count / kBacklogDivisor);
+}
+
+bool CheckpointPolicy::IsWorthwhileAtShutdown(const IndexCounts& index) const {
+  return IsWorthwhile(index) ||
+         HasMoreUnsavedThan(index,
+                            std::max(kShutdownUnsavedMin, index.vector_count / kShutdownDivisor));
 }
 
 void CheckpointPolicy::SampleBacklog(const IndexCounts& index, TimePoint now) {

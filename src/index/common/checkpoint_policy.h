@@ -55,8 +55,11 @@ class CheckpointPolicy {
   bool IsDue(const IndexCounts& index, TimePoint now);
   // Returns true if a checkpoint would spare a restart a noticeable part of building the index.
   bool IsWorthwhile(const IndexCounts& index) const;
+  // The same with a lower threshold, because a restart repeats the work while it serves searches.
+  bool IsWorthwhileAtShutdown(const IndexCounts& index) const;
 
  private:
+  bool HasMoreUnsavedThan(const IndexCounts& index, uint64_t count) const;
   uint64_t NegligibleBacklog(const IndexCounts& index) const;
   uint64_t IndexedSinceCheckpoint(const IndexCounts& index) const
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

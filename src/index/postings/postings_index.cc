@@ -173,7 +173,7 @@ bool PostingsIndex::IsSaveDue(SaveRule rule) {
 }
 
 Status PostingsIndex::Save(SaveRule rule, const LiveNumbers& live, Mutex&) {
-  if (rule == SaveRule::kIfDue || rule == SaveRule::kIfWorthwhile)
+  if (rule != SaveRule::kErase && rule != SaveRule::kErasePayloads)
     return Merge(MergeRule::kToFile, live).status();
   // A merge that began earlier may keep numbers that have died since, so wait for its result.
   for (;;) {

@@ -578,5 +578,22 @@ TEST_F(ShardRecoveryTest, ClosePersistsGraphChangesSinceCheckpoint) {
   ExpectEqualToModel();
 }
 
+TEST_F(ShardRecoveryTest, ClosePersistsAFewInsertionsIntoALargeGraph) {
+  Random random(19);
+  const auto insert = [&](uint64_t first, uint64_t count) {
+    std::vector<Point> points;
+    for (uint64_t id = first; id < first + count; ++id)
+      points.push_back(MakePoint(PointId(id), &random));
+    ASSERT_TRUE(Upsert(std::move(points)).ok());
+    IndexAllVectors();
+  };
+  Start();
+  insert(0, 2'000);
+  Restart();
+  insert(2'000, 28);
+  Restart();
+  EXPECT_EQ(UnindexedCount(), 0u);
+}
+
 }  // namespace
 }  // namespace vectron::shard
