@@ -41,6 +41,7 @@ vectron_library(vectron_gateway
     query/text_search.cc
     query/vector_lookup.cc
     read_requests.cc
+    replica_backlog.cc
     replica_selector.cc
     request_trace.cc
     retry.cc
@@ -72,6 +73,7 @@ vectron_test(gateway_test
     query/merge_hits_test.cc
     query/query_dispatch_test.cc
     query/similarity_join_test.cc
+    replica_backlog_test.cc
     replica_selector_test.cc
     routing_test.cc
     strict_mode_test.cc

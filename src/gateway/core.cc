@@ -11,7 +11,8 @@ Core::Core(GatewayOptions options)
     : options_(std::move(options)),
       metrics_(options_.metrics),
       sessions_(options_.runtime->NewSeed()),
-      replica_selector_(options_.node, options_.runtime->NewSeed()),
+      replica_selector_(
+          std::make_shared<ReplicaSelector>(options_.node, options_.runtime->NewSeed())),
       random_(options_.runtime->NewSeed()),
       timers_(options_.runtime, "gateway-timer"),
       routing_(std::make_shared<RoutingTable>(

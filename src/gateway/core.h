@@ -57,7 +57,8 @@ class Core {
   WriteSessionManager& sessions() { return sessions_; }
   TimerQueue& timers() { return timers_; }
   LeaderHints& leaders() { return leaders_; }
-  ReplicaSelector& replica_selector() { return replica_selector_; }
+  ReplicaSelector& replica_selector() { return *replica_selector_; }
+  std::shared_ptr<ReplicaSelector> shared_replica_selector() { return replica_selector_; }
 
   // Returns the request's work and memory budget, creating it if necessary.
   const std::shared_ptr<Budget>& BudgetOf(RequestOptions* request) const;
@@ -75,7 +76,7 @@ class Core {
   GatewayMetrics metrics_;
   WriteSessionManager sessions_;
   LeaderHints leaders_;
-  ReplicaSelector replica_selector_;
+  const std::shared_ptr<ReplicaSelector> replica_selector_;
   Mutex mutex_;
   Random random_ ABSL_GUARDED_BY(mutex_);
   TimerQueue timers_;

@@ -507,8 +507,9 @@ class GatewayImpl final : public Gateway {
           // Use eventual consistency, so that a shard without a quorum still reports its
           // statistics.
           options.consistency = Consistency::kEventual;
-          RunOperation(&core_,
-                       StatsOperation(name, FilterRef(), std::move(options), std::move(done)));
+          StatsOperation stats(name, FilterRef(), std::move(options), std::move(done));
+          stats.IncludeAllReplicas();
+          RunOperation(&core_, std::move(stats));
         });
   }
 

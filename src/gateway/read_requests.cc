@@ -8,6 +8,7 @@
 #include <memory>
 
 #include "gateway/merge.h"
+#include "gateway/replica_backlog.h"
 #include "gateway/retry.h"
 #include "model/cluster_version.h"
 #include "model/settings_reflection.h"
@@ -137,6 +138,29 @@ void FetchPage(Core& core, const std::shared_ptr<PageFetch>& page) {
           }
           RestartScroll(core, page);
         });
+}
+
+void AddShardStats(const ShardStats& stats, ShardStats* sum) {
+  sum->point_count += stats.point_count;
+  sum->indexed_vector_count += stats.indexed_vector_count;
+  sum->unindexed_vector_count += stats.unindexed_vector_count;
+  sum->unindexed_payload_count += stats.unindexed_payload_count;
+  sum->vector_bytes += stats.vector_bytes;
+  sum->index_bytes += stats.index_bytes;
+  sum->store_bytes += stats.store_bytes;
+  for (const std::string& name : stats.ivf_fields) sum->ivf_fields.push_back(name);
+  for (const DerivedCount& count : stats.derived_counts) sum->derived_counts.push_back(count);
+  sum->points_hash += stats.points_hash;
+  for (const FieldCodes& codes : stats.codes) {
+    std::vector<FieldCodes>& all = sum->codes;
+    const auto same = std::find_if(all.begin(), all.end(),
+                                   [&](const auto& other) { return other.field == codes.field; });
+    if (same == all.end()) {
+      all.push_back(codes);
+    } else if (codes.bits < same->bits) {
+      *same = codes;
+    }
+  }
 }
 
 }  // namespace
@@ -303,6 +327,7 @@ void SearchOperation::Finish(Core& core, const std::vector<Part<SearchOperation>
   const Part<SearchOperation>* failed = nullptr;
   for (const Part<SearchOperation>* part : parts) {
     if (part->outcome.ok()) {
+      CheckBacklogsAfterSearch(&core, part->shard(), part->target(), part->outcome->work_used);
       succeeded = part;
       continue;
     }
@@ -604,11 +629,12 @@ void StatsOperation::Send(cluster::WorkerApi& worker, const Part<StatsOperation>
                std::move(done));
 }
 
-void StatsOperation::Finish(Core&, const std::vector<Part<StatsOperation>*>& parts) {
+void StatsOperation::Finish(Core& core, const std::vector<Part<StatsOperation>*>& parts) {
   CollectionInfoWithStats report;
   report.info = *collection_.info;
   report.catalog = options.catalog;
   report.token = SessionTokenOf(parts);
+  std::vector<ReportedShard> replicated;
   for (const Part<StatsOperation>* part : parts) {
     if (const Status& status = part->outcome.status(); !status.ok()) {
       // A corrupt shard would make every retry fail too, so list it in the report and continue.
@@ -616,30 +642,21 @@ void StatsOperation::Finish(Core&, const std::vector<Part<StatsOperation>*>& par
       report.failed_shards.emplace_back(part->shard().id, status);
       continue;
     }
-    const ShardStats& stats = part->outcome->stats;
-    report.stats.point_count += stats.point_count;
-    report.stats.indexed_vector_count += stats.indexed_vector_count;
-    report.stats.unindexed_vector_count += stats.unindexed_vector_count;
-    report.stats.unindexed_payload_count += stats.unindexed_payload_count;
-    report.stats.vector_bytes += stats.vector_bytes;
-    report.stats.index_bytes += stats.index_bytes;
-    report.stats.store_bytes += stats.store_bytes;
-    for (const std::string& name : stats.ivf_fields) report.stats.ivf_fields.push_back(name);
-    for (const DerivedCount& count : stats.derived_counts)
-      report.stats.derived_counts.push_back(count);
-    report.stats.points_hash += stats.points_hash;
-    for (const FieldCodes& codes : stats.codes) {
-      std::vector<FieldCodes>& all = report.stats.codes;
-      const auto same = std::find_if(all.begin(), all.end(),
-                                     [&](const auto& other) { return other.field == codes.field; });
-      if (same == all.end()) {
-        all.push_back(codes);
-      } else if (codes.bits < same->bits) {
-        *same = codes;
-      }
+    if (includes_all_replicas_ && part->shard().copy_count() > 1) {
+      replicated.push_back({part->shard(), part->target(), part->outcome->stats});
+    } else {
+      AddShardStats(part->outcome->stats, &report.stats);
     }
   }
-  done_(std::move(report));
+  if (replicated.empty()) return done_(std::move(report));
+  IncludeBacklogOfAllReplicas(&core, std::move(replicated), options.deadline,
+                              [report = std::move(report), done = std::move(done_)](
+                                  const StatusOr<std::vector<ReportedShard>>& shards) mutable {
+                                if (!shards.ok()) return done(shards.status());
+                                for (const ReportedShard& shard : *shards)
+                                  AddShardStats(shard.stats, &report.stats);
+                                done(std::move(report));
+                              });
 }
 
 }  // namespace vectron::gateway

@@ -225,6 +225,8 @@ class StatsOperation : public BroadcastRead {
                  Callback<CollectionInfoWithStats> done);
   // See cluster::CountRequest.
   void set_expired_by(std::optional<model::Expiry> rule) { expired_by_ = std::move(rule); }
+  // See IncludeBacklogOfAllReplicas. Otherwise, one replica of each shard is asked.
+  void IncludeAllReplicas() { includes_all_replicas_ = true; }
 
   Status CheckStrictMode(const StrictModeChecker& strict) const {
     return strict.CheckCount(filter_);
@@ -248,6 +250,7 @@ class StatsOperation : public BroadcastRead {
   FilterRef filter_;
   FilterRef sent_filter_;  // `filter_` with the payload index options added.
   std::optional<model::Expiry> expired_by_;
+  bool includes_all_replicas_ = false;
   Callback<CollectionInfoWithStats> done_;
 };
 

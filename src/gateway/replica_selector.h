@@ -5,6 +5,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <utility>
 #include <vector>
 
 #include "base/clock.h"
@@ -26,6 +27,9 @@ namespace vectron::gateway {
 // If the busy node is the local one, a read goes to a remote node only if that node responds much
 // faster. When all nodes are equally busy, remote calls would only add to the load.
 //
+// A replica with a large backlog of unindexed data must scan it for every search, so reads avoid it
+// while another replica has none. Only an expensive search causes a check of its replica's backlog.
+//
 // Thread-safe.
 class ReplicaSelector {
  public:
@@ -34,6 +38,14 @@ class ReplicaSelector {
   // A node that has not served a read for this long is sent one read as a probe, regardless of its
   // average latency.
   static constexpr Duration kProbeInterval = std::chrono::milliseconds(250);
+  // A replica with more unindexed vectors or payloads than this counts as indexing. It is twice the
+  // backlog at which a leader delays writes, so replicas that keep up with a load stay below it.
+  static constexpr uint64_t kIndexingBacklogMin = 65'536;
+  // The work (base/budget.h) of a few graph searches, or of a scan of 4 MiB.
+  static constexpr uint64_t kExpensiveSearchWork = 131'072;
+  // A replica's backlog is checked at most this often, and the result is used for this long.
+  static constexpr Duration kBacklogCheckInterval = std::chrono::seconds(1);
+  static constexpr Duration kBacklogLifetime = std::chrono::seconds(5);
 
   ReplicaSelector(NodeId self, uint64_t seed) : self_(self), random_(seed) {}
 
@@ -45,6 +57,11 @@ class ReplicaSelector {
   size_t Choose(const cluster::ShardInfo& shard, uint64_t ranking_seed, TimePoint now);
   // Records a read on `node`, whether it succeeded or not.
   void RecordLatency(NodeId node, TimePoint sent, TimePoint now);
+  // Call when the replica on `node` has done `work_used` for a search. Returns the nodes whose
+  // statistics of the shard the caller should request, and pass to RecordBacklog.
+  std::vector<NodeId> TakeDueChecks(const cluster::ShardInfo& shard, NodeId node,
+                                    uint64_t work_used, TimePoint now);
+  void RecordBacklog(ShardId shard, NodeId node, const ShardStats& stats, TimePoint requested_at);
 
  private:
   struct NodeLoad {
@@ -53,12 +70,23 @@ class ReplicaSelector {
     bool is_probing = false;  // The next sample replaces the average.
   };
 
-  size_t Preferred(const cluster::ShardInfo& shard, uint64_t ranking_seed) const;
+  struct Backlog {
+    TimePoint check_due;
+    TimePoint indexing_until;
+  };
+
+  bool IsIndexing(ShardId shard, NodeId node, TimePoint now) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  size_t Preferred(const cluster::ShardInfo& shard, uint64_t ranking_seed, TimePoint now) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const NodeId self_;
   Mutex mutex_;
   Random random_ ABSL_GUARDED_BY(mutex_);
   absl::flat_hash_map<NodeId, NodeLoad> loads_ ABSL_GUARDED_BY(mutex_);
+  // Only the replicas that were checked recently, so this is usually empty.
+  absl::flat_hash_map<std::pair<ShardId, NodeId>, Backlog> backlogs_ ABSL_GUARDED_BY(mutex_);
+  TimePoint backlog_cleanup_due_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace vectron::gateway

@@ -56,6 +56,32 @@ TEST_F(ReplicaSelectorTest, ReadsStayLocalUntilAnotherNodeIsLessBusy) {
   EXPECT_GT(shares[3], 0.25);
 }
 
+TEST_F(ReplicaSelectorTest, IndexingReplicaGetsNoReadsWhileAnotherIsIndexed) {
+  const cluster::ShardInfo shard{.replicas = ReplicasOn({1, 2, 3})};
+  const auto record = [&](uint64_t node, uint64_t count) {
+    selector_.RecordBacklog(shard.id, NodeId(node), {.unindexed_vector_count = count}, now_);
+  };
+  const auto checks = [&](uint64_t node, uint64_t work) {
+    return selector_.TakeDueChecks(shard, NodeId(node), work, now_);
+  };
+  EXPECT_TRUE(checks(1, ReplicaSelector::kExpensiveSearchWork - 1).empty());
+  EXPECT_EQ(checks(1, ReplicaSelector::kExpensiveSearchWork), std::vector{NodeId(1)});
+  EXPECT_TRUE(checks(1, ReplicaSelector::kExpensiveSearchWork).empty());
+
+  record(1, 100'000);
+  EXPECT_FALSE(Shares(shard.replicas, {{1, kFast}, {2, kSlow}, {3, kSlow}}).contains(1));
+  EXPECT_EQ(checks(2, 0), std::vector{NodeId(1)}) << "it may have finished";
+  for (const uint64_t node : {1, 2, 3}) record(node, 100'000);
+  EXPECT_GT(Shares(shard.replicas, {{1, kFast}})[1], 0.99);
+
+  // Reads return when the replica has finished, or nothing is known about it any more.
+  for (const uint64_t node : {1, 2, 3}) record(node, 0);
+  EXPECT_GT(Shares(shard.replicas, {{1, kFast}})[1], 0.99);
+  record(1, 100'000);
+  now_ += ReplicaSelector::kBacklogLifetime;
+  EXPECT_GT(Shares(shard.replicas, {{1, kFast}})[1], 0.99);
+}
+
 TEST_F(ReplicaSelectorTest, UnresponsiveNodeGetsOnlyOccasionalProbeReads) {
   Shares(ReplicasOn({1, 2, 3}), {{1, kSlow}, {2, kFast}, {3, kFast}});
   EXPECT_LT(Shares(ReplicasOn({1, 2, 3}), {{1, kSlow}, {2, kFast}})[3], 0.05);

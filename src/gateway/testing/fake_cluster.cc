@@ -42,11 +42,18 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
     WriteNow(std::move(request), std::move(done));
   }
 
+  uint64_t UnindexedCount() {
+    MutexLock lock(cluster_.mutex_);
+    return cluster_.node_states_[node_].unindexed_count;
+  }
+
   void Search(cluster::SearchRequest request, Callback<cluster::SearchResponse> done) override {
+    const uint64_t unindexed_count = UnindexedCount();
     Read<cluster::SearchResponse>(
         request, std::move(done),
         [&](const CollectionConfig& config, const State& state, auto* response) {
           ++cluster_.search_count_;
+          response->work_used = 4 * unindexed_count;
           for (const SearchQuery& query : request.queries) {
             response->results.push_back(Nearest(config, state, query, request.select));
           }
@@ -86,10 +93,15 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
   }
 
   void Count(cluster::CountRequest request, Callback<cluster::CountResponse> done) override {
-    Read<cluster::CountResponse>(request, std::move(done),
-                                 [&](const auto&, const State& state, auto* response) {
-                                   response->stats.point_count = state.points.size();
-                                 });
+    const uint64_t unindexed_count = UnindexedCount();
+    Read<cluster::CountResponse>(
+        request, std::move(done), [&](const auto&, const State& state, auto* response) {
+          const uint64_t count = state.points.size();
+          response->stats = {.point_count = count,
+                             .indexed_vector_count = count - std::min(count, unindexed_count),
+                             .unindexed_vector_count = unindexed_count,
+                             .applied = LogIndex(state.index)};
+        });
   }
 
   void Aggregate(cluster::AggregationRequest request,
@@ -195,10 +207,15 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
     {
       MutexLock lock(cluster_.mutex_);
       cluster_.reads_.emplace_back(node_, request.read);
+      const NodeState& node_state = cluster_.node_states_[node_];
       Shard* shard = cluster_.FindShard(node_, request.route, false, &status);
       if (shard != nullptr && !shard->faults.empty()) {
         status = shard->faults.front().status;
         shard->faults.pop_front();
+      } else if (!node_state.read_error.ok()) {
+        status = node_state.read_error;
+      } else if (!node_state.can_catch_up && request.read.min_index != LogIndex()) {
+        status = MakeError(Reason::kDeadlineExceeded, "the replica has not caught up");
       } else if (shard != nullptr) {
         cluster_.ReplicaStateFor(node_, request.read, shard);
         before = std::exchange(shard->before_read, nullptr);
@@ -331,6 +348,11 @@ std::unique_ptr<Gateway> FakeCluster::NewGateway(Runtime& runtime) {
 void FakeCluster::Inject(ShardId shard, Fault fault, int times) {
   MutexLock lock(mutex_);
   for (int i = 0; i < times; ++i) shards_.at(shard).faults.push_back(fault);
+}
+
+void FakeCluster::SetNodeState(NodeId node, NodeState state) {
+  MutexLock lock(mutex_);
+  node_states_[node] = std::move(state);
 }
 
 void FakeCluster::DropViews(ShardId shard) {

@@ -45,6 +45,13 @@ class FakeCluster final : public cluster::PlacementApi {
   // Stops the shard's replicas on all nodes except `node` from applying writes. A frozen replica
   // catches up when a read requires newer data.
   void FreezeOtherReplicas(ShardId shard, NodeId node);
+  // How all replicas on a node differ from healthy ones.
+  struct NodeState {
+    uint64_t unindexed_count = 0;  // A search uses 4 units of work for each.
+    Status read_error = OkStatus();
+    bool can_catch_up = true;  // If false, a read with a minimum index times out.
+  };
+  void SetNodeState(NodeId node, NodeState state);
   // Makes the shard's replicas forget their pinned views, as a restart does.
   void DropViews(ShardId shard);
   // Makes `leader` the shard's leader. Writes to other nodes fail with NOT_LEADER and a leader
@@ -129,6 +136,7 @@ class FakeCluster final : public cluster::PlacementApi {
   mutable Mutex mutex_;
   cluster::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
   std::map<ShardId, Shard> shards_ ABSL_GUARDED_BY(mutex_);
+  std::map<NodeId, NodeState> node_states_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::unique_ptr<Worker>> workers_;
   std::vector<Callback<cluster::ClusterMapPtr>> watchers_ ABSL_GUARDED_BY(mutex_);
   Status map_error_ ABSL_GUARDED_BY(mutex_);
