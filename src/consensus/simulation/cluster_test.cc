@@ -463,6 +463,28 @@ TEST_F(ClusterTest, FollowerBehindTruncatedLogGetsSnapshot) {
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 62); }));
 }
 
+TEST_F(ClusterTest, SnapshotIsRestoredAfterApplyHasWaitedForDiskSpace) {
+  SimCluster::Options options = Nodes(3);
+  options.host.flush_threshold_bytes = 1 << 20;
+  SimCluster cluster(options);
+  ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
+  const int slow = cluster.LeaderOf(kGroup) % 3 + 1;
+  cluster.machine(slow, kGroup).FailApply(MakeError(Reason::kDiskFull, "the disk is full"));
+  ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
+  cluster.Run(seconds(1));
+  cluster.network().Isolate(NodeId(static_cast<uint64_t>(slow)), true);
+  const std::string large(100 << 10, 'x');
+  for (int i = 0; i < 60; ++i) {
+    ASSERT_TRUE(cluster.Write(kGroup, fmt::format("{} {}", i, large)).has_value());
+    cluster.Run(milliseconds(50));
+  }
+  cluster.network().Isolate(NodeId(static_cast<uint64_t>(slow)), false);
+  cluster.Run(seconds(5));
+  cluster.machine(slow, kGroup).FailApply(OkStatus());
+  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 62); }));
+  EXPECT_EQ(cluster.machine(slow, kGroup).restore_count(), 1);
+}
+
 TEST_F(ClusterTest, FollowersTruncateLargeLog) {
   SimCluster::Options options = Nodes(3);
   options.host.flush_threshold_bytes = 1 << 20;
