@@ -86,6 +86,7 @@ nav:
       - operations/security.md
       - operations/api-keys.md
       - operations/backup.md
+      - operations/standby.md
       - operations/monitoring.md
       - operations/capacity.md
       - operations/upgrades.md

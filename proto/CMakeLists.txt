@@ -99,6 +99,8 @@ vectron_proto(vectron_proto_peer PROTOS vectron/peer/placement.proto
                                         vectron/peer/raft.proto
                                         vectron/peer/worker.proto
               DEPS vectron_proto_internal vectron_proto_model vectron_proto_v1)
+# The calls between a standby and its primary.
+vectron_proto(vectron_proto_standby PROTOS vectron/peer/standby.proto DEPS vectron_proto_internal)
 # Standard gRPC services that the server implements.
 vectron_proto(vectron_proto_grpc PROTOS grpc/health/v1/health.proto
                                         grpc/reflection/v1/reflection.proto COLD)

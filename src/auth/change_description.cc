@@ -113,6 +113,7 @@ struct ChangeDescriber {
   std::string operator()(const cluster::CloneCollection& change) const {
     return fmt::format("create the shards of clone {}", change.staging_name);
   }
+  std::string operator()(const cluster::ChangeStandby&) const { return "change the standby"; }
 };
 
 }  // namespace

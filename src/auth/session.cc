@@ -552,6 +552,12 @@ void Session::QueryMatrix(std::string collection, gateway::MatrixQuery query,
           std::move(done), std::move(query));
 }
 
+void Session::ReadChanges(std::string collection, internal::FeedRead read, RequestOptions options,
+                          Callback<gateway::ChangesResult> done) {
+  Forward(Operation::kReadChanges, &Gateway::ReadChanges, std::move(collection), std::move(options),
+          std::move(done), std::move(read));
+}
+
 // Cluster administration ----------------------------------------------------
 
 void Session::ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) {

@@ -107,6 +107,8 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   void QueryMatrix(std::string collection, gateway::MatrixQuery query,
                    gateway::RequestOptions options,
                    Callback<gateway::DistanceMatrixResult> done) override;
+  void ReadChanges(std::string collection, internal::FeedRead read, gateway::RequestOptions options,
+                   Callback<gateway::ChangesResult> done) override;
   void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
   void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override;

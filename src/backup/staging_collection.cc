@@ -136,6 +136,7 @@ StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Open(
       cluster, job, MakeStagingName(cluster->runtime->NewSeed()), resume_key));
   settings.config.name = staging->name_;
   settings.attributes.metadata = staging->MakeMetadata(map->version);
+  settings.attributes.policies.clear_origin();  // A copy of a mirror is not one.
   VECTRON_ASSIGN_OR_RETURN(staging->info_, job->Await<cluster::CollectionInfo>([&](auto done) {
     cluster->placement->CreateCollection(std::move(settings), cluster->CallDeadline(),
                                          std::move(done));
@@ -342,7 +343,8 @@ void StagingReaper::Run() {
                 [&](const auto& entry) { return !cached->collections.contains(entry.first); });
   const TimePoint now = cluster_.runtime->Now();
   for (const auto& [name, info] : cached->collections) {
-    if (!IsStagingName(name)) continue;
+    // A standby's copy lasts as long as the cluster follows its primary.
+    if (!IsStagingName(name) || (info.is_mirror() && cached->standby.is_standby())) continue;
     const Observation current{info.attributes.metadata, now};
     Observation& seen = observed_.try_emplace(name, current).first->second;
     if (seen.metadata != current.metadata) seen = current;

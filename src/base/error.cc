@@ -56,6 +56,8 @@ constexpr std::array kReasons = {
     ReasonInfo{Reason::kQuotaExceeded, "QUOTA_EXCEEDED", StatusCode::kFailedPrecondition, 403},
     ReasonInfo{Reason::kNotAtomic, "NOT_ATOMIC", StatusCode::kFailedPrecondition, 400},
     ReasonInfo{Reason::kConditionFailed, "CONDITION_FAILED", StatusCode::kAborted, 409},
+    ReasonInfo{Reason::kReadOnly, "READ_ONLY", StatusCode::kFailedPrecondition, 409},
+    ReasonInfo{Reason::kCursorExpired, "CURSOR_EXPIRED", StatusCode::kOutOfRange, 410},
     ReasonInfo{Reason::kUnknownRoute, "UNKNOWN_ROUTE", StatusCode::kUnimplemented, 404},
     ReasonInfo{Reason::kMethodNotAllowed, "METHOD_NOT_ALLOWED", StatusCode::kUnimplemented, 405},
     ReasonInfo{Reason::kRequestTooLarge, "REQUEST_TOO_LARGE", StatusCode::kResourceExhausted, 413},

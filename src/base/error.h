@@ -56,6 +56,8 @@ enum class Reason {
   kQuotaExceeded,     // The write would take a tenant above its quota. Rejected without effect.
   kNotAtomic,         // A batch cannot be applied as one log entry. Rejected without effect.
   kConditionFailed,   // A condition has aborted a batch. Rejected without effect.
+  kReadOnly,          // A standby takes no writes. Rejected without effect.
+  kCursorExpired,     // The changes after a cursor are no longer kept.
   // Protocol errors, reported before the request is parsed.
   kUnknownRoute,      // Unknown HTTP path or gRPC method.
   kMethodNotAllowed,  // The path does not support this HTTP method.

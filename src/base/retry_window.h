@@ -17,6 +17,12 @@ inline constexpr char kRecoveringDetail[] = "recovering";
 inline Status RecoveringError(std::string_view message) {
   return MakeError(Reason::kUnavailable, message, {{kRecoveringDetail, "true"}});
 }
+inline bool IsRecovering(const Status& status) {
+  for (const auto& [key, value] : DetailsOf(status)) {
+    if (key == kRecoveringDetail) return true;
+  }
+  return false;
+}
 
 // Limits the total time spent retrying, so that a request that cannot succeed fails long before its
 // deadline.
@@ -33,7 +39,7 @@ class RetryWindow {
   void RecordFailure(const Status& failure, TimePoint now) {
     const TimePoint previous = std::exchange(last_failure_, now).value_or(now);
     used_ += std::min<Duration>(now - previous, kTimePerAttemptMax);
-    if (IsStartingOrRecovering(failure)) used_ = Duration::zero();
+    if (IsRecovering(failure) || ReasonOf(failure) == Reason::kStarting) used_ = Duration::zero();
   }
 
   bool IsExhausted() const { return used_ >= kLength; }
@@ -42,13 +48,6 @@ class RetryWindow {
   // Each interval between two failures is capped at this value, so that a single slow attempt, or a
   // pause of this process, cannot exhaust the window.
   static constexpr std::chrono::seconds kTimePerAttemptMax{3};
-
-  static bool IsStartingOrRecovering(const Status& failure) {
-    for (const auto& [key, value] : DetailsOf(failure)) {
-      if (key == kRecoveringDetail) return true;
-    }
-    return ReasonOf(failure) == Reason::kStarting;
-  }
 
   std::optional<TimePoint> last_failure_;
   Duration used_ = Duration::zero();

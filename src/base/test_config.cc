@@ -22,6 +22,7 @@ const TestConfig* ActiveTestConfig() {
       .large_index_bytes = 64 << 10,
       .flush_threshold_bytes = 8 << 10,
       .log_segment_bytes = 64 << 10,
+      .feed_page_bytes = 300,
       .shard_memory_divisor = 256,
   };
   static const bool is_on = [] {

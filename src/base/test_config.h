@@ -34,6 +34,8 @@ struct TestConfig {
   uint64_t flush_threshold_bytes;  // consensus::HostOptions
   uint64_t log_segment_bytes;      // consensus::HostOptions
 
+  uint64_t feed_page_bytes;  // gateway/changes_request.cc
+
   uint64_t shard_memory_divisor;  // Divides the memory of placement::ShardSizeMax.
 };
 

@@ -21,6 +21,10 @@ vectron_library(vectron_cli
     json_output.cc
     serve.cc
     server_address.cc
+    standby/feed_reader.cc
+    standby/lost_writes.cc
+    standby/standby_command.cc
+    standby/verification.cc
     table.cc
   DEPS vectron_net vectron_proto_v1 vectron_server
   PRIVATE_DEPS CLI11::CLI11 vectron_net_http vectron_proto_grpc)

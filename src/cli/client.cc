@@ -71,13 +71,16 @@ void AddCredentialFlags(CLI::App* command) {
       });
 }
 
+Client::Client(std::string server) : options_(ProcessConnectionOptions()) {
+  options_.address = std::move(server);
+}
+
 Client::~Client() {
   if (loop_ != nullptr) loop_->Stop();
 }
 
 Status Client::CreateChannel() {
-  net::ClientChannelOptions options{.connection = ProcessConnectionOptions()};
-  options.connection.address = server_;
+  net::ClientChannelOptions options{.connection = options_};
   VECTRON_ASSIGN_OR_RETURN(loop_, net::EventLoop::Start(&SystemRuntime(), {.name = "client"}));
   VECTRON_ASSIGN_OR_RETURN(channel_, net::ClientChannel::Make(options, loop_.get()));
   return OkStatus();
@@ -93,8 +96,9 @@ Status Client::WaitConnected(std::chrono::milliseconds timeout) {
     if (SystemRuntime().Now() >= deadline) break;
     SystemRuntime().SleepFor(kConnectPollPeriod);
   }
-  std::string message = fmt::format("cannot connect to a vectron server at {} (gRPC)", server_);
-  if (ProcessConnectionOptions().tls != nullptr) {
+  std::string message =
+      fmt::format("cannot connect to a vectron server at {} (gRPC)", options_.address);
+  if (options_.tls != nullptr) {
     message +=
         ": the server may be down or may not use TLS, or its certificate may be expired, issued "
         "for another host name or not signed by --ca-cert";
@@ -119,7 +123,7 @@ Status Client::CallPath(std::string_view path, const google::protobuf::MessageLi
       }));
   VECTRON_ASSIGN_OR_RETURN(const std::string bytes, future.get());
   if (response->ParseFromString(bytes)) return OkStatus();
-  return Internal(fmt::format("{} sent a malformed response", server_));
+  return Internal(fmt::format("{} sent a malformed response", options_.address));
 }
 
 }  // namespace vectron::cli

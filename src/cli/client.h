@@ -27,7 +27,9 @@ void AddCredentialFlags(CLI::App* command);
 class Client {
  public:
   // `server` is HOST:PORT.
-  explicit Client(std::string server) : server_(std::move(server)) {}
+  explicit Client(std::string server);
+  // Ignores the credential flags.
+  explicit Client(net::ClientConnectionOptions options) : options_(std::move(options)) {}
   ~Client();
   Client(const Client&) = delete;
   Client& operator=(const Client&) = delete;
@@ -53,7 +55,7 @@ class Client {
  private:
   Status CreateChannel();
 
-  const std::string server_;
+  net::ClientConnectionOptions options_;
   std::unique_ptr<net::EventLoop> loop_;
   std::shared_ptr<net::ClientChannel> channel_;  // Null until WaitConnected.
 };

@@ -11,6 +11,7 @@
 #include "cli/exit_codes.h"
 #include "cli/json_output.h"
 #include "cli/serve.h"
+#include "cli/standby/standby_command.h"
 #include "server/version.h"
 
 namespace vectron::cli {
@@ -72,6 +73,7 @@ int Main(int argc, char** argv) {
   AddServeCommand(&app, &exit_code);
   AddAdminCommand(&app, &exit_code);
   AddBackupCommand(&app, &exit_code);
+  AddStandbyCommand(&app, &exit_code);
   AddCertCommand(&app, &exit_code);
   AddVersionCommand(&app);
   if (const std::string unknown = UnknownCommandError(app, argc, argv); !unknown.empty()) {

@@ -174,6 +174,19 @@ VECTRON_MAP_PROTO(cluster::CloneCollection, internal::placement::CloneCollection
   VECTRON_FIELDS(source, staging_name, seed_id, shards);
 }
 
+void ToProto(const cluster::StandbyState& state, internal::placement::Standby* out) {
+  *out = state.message;
+}
+Status FromProto(const internal::placement::Standby& in, cluster::StandbyState* out) {
+  out->message = in;
+  return internal::placement::Standby::Stage_IsValid(in.stage())
+             ? OkStatus()
+             : InvalidArgument("unknown stage of a standby");
+}
+VECTRON_MAP_PROTO(cluster::ChangeStandby, internal::placement::ChangeStandby) {
+  VECTRON_FIELDS(standby, drop, collections);
+}
+
 }  // namespace vectron
 
 namespace vectron::cluster::catalog_proto {

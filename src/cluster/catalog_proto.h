@@ -39,6 +39,8 @@ VECTRON_DECLARE_PROTO(cluster::ChangeAliases, internal::placement::ChangeAliases
 VECTRON_DECLARE_PROTO(ApiKey, internal::placement::ApiKey);
 VECTRON_DECLARE_PROTO(cluster::PublishCollection, internal::placement::PublishCollection);
 VECTRON_DECLARE_PROTO(cluster::CloneCollection, internal::placement::CloneCollection);
+VECTRON_DECLARE_PROTO(cluster::StandbyState, internal::placement::Standby);
+VECTRON_DECLARE_PROTO(cluster::ChangeStandby, internal::placement::ChangeStandby);
 // These types have more than one message.
 void ToProto(const HashRange& range, internal::placement::HashRange* out);
 void ToProto(const cluster::NodeInfo& node, internal::placement::RegisterNode* out);

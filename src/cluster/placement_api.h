@@ -27,6 +27,8 @@
 #include "model/payload/json_writer.h"
 #include "model/resharding.h"
 #include "model/settings.h"
+#include "model/standby.h"
+#include "vectron/internal/placement.pb.h"
 #include "vectron/internal/time.pb.h"
 #include "vectron/v1/vectron.pb.h"
 
@@ -141,6 +143,7 @@ struct CollectionInfo {
   uint32_t requested_shard_count = 0;  // What an operator has asked for, until it is reached.
 
   uint64_t fence_version() const { return shards.front().fence.version(); }
+  bool is_mirror() const { return IsMirror(attributes.policies); }
   bool IsSource(ShardId shard) const { return resharding && resharding->HasSource(shard); }
   bool IsTarget(ShardId shard) const { return resharding && resharding->HasTarget(shard); }
 
@@ -248,6 +251,17 @@ struct Tombstone {
   bool operator==(const Tombstone& other) const { return std::is_eq(*this <=> other); }
 };
 
+// The cluster's role (model/standby.h). The default is a primary.
+struct StandbyState {
+  using Message = internal::placement::Standby;
+  Message message;
+
+  bool is_standby() const { return message.stage() != Message::PRIMARY; }
+  bool operator==(const StandbyState& other) const {
+    return message.SerializeAsString() == other.message.SerializeAsString();
+  }
+};
+
 // All metadata needed for routing. A map is immutable and is replaced as a whole. Every change
 // increases `version`.
 struct ClusterMap {
@@ -260,6 +274,7 @@ struct ClusterMap {
   ClusterVersion cluster_version = kClusterVersionMin;  // Decides which features are enabled.
   StringMap<ApiKey> api_keys = {};                      // Keyed by ApiKey::secret_hash.
   std::vector<DroppedCollection> dropped = {};          // In the order of their drops.
+  StandbyState standby = {};
 
   // Returns the collection with this id, or null if it was dropped. `name` is a name that it had.
   const CollectionInfo* FindSame(const std::string& name, CollectionId id) const {
@@ -613,12 +628,22 @@ struct CloneCollection {
   bool operator==(const CloneCollection&) const = default;
 };
 
+// See the message of this name in vectron/internal/placement.proto.
+struct ChangeStandby {
+  StandbyState standby;
+  std::string drop = {};
+  std::vector<CollectionInfo> collections = {};
+
+  bool operator==(const ChangeStandby&) const = default;
+};
+
 // An admin command. A call returns once the placement driver has committed the command to its Raft
 // log. The cluster then carries out the command, and ClusterStatus shows the progress.
 // v1::ChangeClusterRequest has the commands that concern nodes and replicas.
-using ClusterChange = std::variant<v1::ChangeClusterRequest, SetPayloadIndex, ChangeSettings,
-                                   ChangeAliases, ForceDropCollection, ForceChangeAliases,
-                                   CreateApiKey, RevokeApiKey, PublishCollection, CloneCollection>;
+using ClusterChange =
+    std::variant<v1::ChangeClusterRequest, SetPayloadIndex, ChangeSettings, ChangeAliases,
+                 ForceDropCollection, ForceChangeAliases, CreateApiKey, RevokeApiKey,
+                 PublishCollection, CloneCollection, ChangeStandby>;
 
 // The placement driver's interface for workers and gateways. placement::Placement implements it in
 // process, and a gRPC stub implements it for remote nodes. Thread-safe.

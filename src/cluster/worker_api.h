@@ -18,6 +18,7 @@
 #include "model/settings.h"
 #include "model/shard_file.h"
 #include "model/view_lease.h"
+#include "vectron/internal/shard.pb.h"
 
 namespace vectron::cluster {
 
@@ -291,8 +292,8 @@ class TargetAccess {
                       const ProgressCallback& on_progress) = 0;
 };
 
-// A batch of a resharding's feed (model/resharding.h), from the leader of a source to that of a
-// target.
+// A batch of a feed, for the leader of a resharding's target (model/resharding.h) or of a standby's
+// shard (model/standby.h).
 struct FeedRequest {
   ShardId target;
   std::string batch;  // An encoded internal::FeedBatch.
@@ -301,6 +302,20 @@ struct FeedRequest {
 
 struct FeedResponse {
   std::string progress;  // An encoded internal::FeedProgress.
+};
+
+// A read of the change feed (model/change_feed.h). `feed.range` lies within the shard's.
+struct ChangesRequest {
+  ShardRoute route;
+  ReadOptions read;
+  internal::FeedRead feed;
+};
+
+struct ChangesResponse {
+  LogIndex seen_index = {};
+  internal::FeedPage page;
+  uint64_t work_used = 0;
+  WorkerTimes times = {};
 };
 
 // A worker's interface for gateways. worker::Worker implements it in process, and a gRPC stub
@@ -335,6 +350,9 @@ class WorkerApi {
 
   // Leader only. Idempotent.
   virtual void Feed(FeedRequest request, Callback<FeedResponse> done) = 0;
+  // Served by any replica, except that only the leader can start or renew the change log. May also
+  // fail with CURSOR_EXPIRED.
+  virtual void ReadChanges(ChangesRequest request, Callback<ChangesResponse> done) = 0;
 };
 
 }  // namespace vectron::cluster

@@ -4,6 +4,7 @@ vectron_library(vectron_gateway
     batch_write.cc
     catalog_check.cc
     catalog_snapshot.cc
+    changes_request.cc
     cluster_change.cc
     collection_requests.cc
     core.cc

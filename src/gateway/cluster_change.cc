@@ -105,6 +105,10 @@ Status Normalize(cluster::CloneCollection*) {
   return InvalidArgument("only a job can create the shards of a clone");
 }
 
+Status Normalize(cluster::ChangeStandby*) {
+  return InvalidArgument("only `vectron standby` can change the cluster's role");
+}
+
 Status Normalize(cluster::SetPayloadIndex* change) {
   VECTRON_ASSIGN_OR_RETURN(const PayloadPath path, PayloadPath::Parse(change->field));
   change->field = path.ToString();

@@ -330,7 +330,7 @@ class FanOut final : public ShardCall::Owner {
       }
     } else if constexpr (requires { response.records; }) {
       for (Record& record : response.records) NormalizeCosineVectors(config, &record.vectors);
-    } else if constexpr (requires { response.page; }) {
+    } else if constexpr (requires { response.page.records; }) {
       for (Record& record : response.page.records) NormalizeCosineVectors(config, &record.vectors);
     }
   }

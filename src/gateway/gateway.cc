@@ -9,6 +9,7 @@
 
 #include "gateway/aggregation_request.h"
 #include "gateway/catalog_check.h"
+#include "gateway/changes_request.h"
 #include "gateway/cluster_change.h"
 #include "gateway/core.h"
 #include "gateway/embedding/backfiller.h"
@@ -297,6 +298,15 @@ class GatewayImpl final : public Gateway {
                                 stage, std::move(finish));
         },
         std::move(done));
+  }
+
+  void ReadChanges(std::string collection, internal::FeedRead read, RequestOptions options,
+                   Callback<ChangesResult> done) override {
+    options.deadline = ReadDeadline(options.deadline);
+    options.consistency = Consistency::kLinearizable;
+    done = WithBudget(collection, &options, std::move(done));
+    RunOperation(&core_, ChangesOperation(std::move(collection), std::move(read),
+                                          std::move(options), std::move(done)));
   }
 
   // Administration -----------------------------------------------------------

@@ -57,6 +57,13 @@ struct CompactReport {
   std::vector<Replica> replicas;
 };
 
+// A page of the change feed, and the collection that it is of.
+struct ChangesResult {
+  internal::FeedPage page;
+  CollectionConfig config;
+  ResultMemory memory = nullptr;
+};
+
 // The client-facing API, shared by the gRPC and REST front ends: the data calls, and the
 // administration of collections and of the cluster. Thread-safe.
 class Gateway : public DataGateway {
@@ -71,6 +78,12 @@ class Gateway : public DataGateway {
   // asking the placement driver or, if that is down, the collection's shards.
   virtual void GetCollection(std::string name, Deadline deadline,
                              Callback<CollectionInfoWithStats> done) = 0;
+
+  // Reads the change feed (model/change_feed.h), for at most one tenant. Always linearizable.
+  // Errors: CURSOR_EXPIRED, COLLECTION_NOT_FOUND, UNSUPPORTED, and CONDITION_FAILED if the settings
+  // are no longer those of `read.map_version`.
+  virtual void ReadChanges(std::string collection, internal::FeedRead read, RequestOptions options,
+                           Callback<ChangesResult> done) = 0;
 
   // Returns the status from the placement driver. If that is unavailable, returns this node's local
   // view with placement_error set.
@@ -134,6 +147,7 @@ struct GatewayOptions {
   // differ in a cluster that was started from a copy of another cluster's data directories, because
   // the copied metadata still contains the original cluster's id.
   std::string cluster_id = {};
+  uint64_t change_log_bytes = 64 << 20;  // See ChangeRetention in vectron/internal/shard.proto.
   // Default timeouts for requests without a deadline.
   std::chrono::milliseconds write_timeout{30'000};
   std::chrono::milliseconds read_timeout{10'000};

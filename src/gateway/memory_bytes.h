@@ -61,6 +61,9 @@ inline size_t MemoryBytes(const cluster::AggregationResponse& r) {
   return MemoryBytes(r.aggregation);
 }
 
+inline size_t MemoryBytes(const cluster::ChangesResponse& r) { return r.page.ByteSizeLong(); }
+
+inline size_t MemoryBytes(const ChangesResult& r) { return r.page.ByteSizeLong(); }
 inline size_t MemoryBytes(const PrefetchResult& r) { return sizeof(r) + MemoryBytes(r.inner); }
 inline size_t MemoryBytes(const SearchResult& r) {
   size_t bytes = MemoryBytes(r.results);

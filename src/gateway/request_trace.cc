@@ -13,6 +13,7 @@ std::string_view OperationName(Operation operation) {
                                                                            "scroll",
                                                                            "count",
                                                                            "aggregate",
+                                                                           "read_changes",
                                                                            "write",
                                                                            "create_collection",
                                                                            "drop_collection",

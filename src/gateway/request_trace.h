@@ -29,6 +29,7 @@ enum class Operation : uint8_t {
   kScroll,
   kCount,
   kAggregate,
+  kReadChanges,
   kWrite,  // The last of the operations on points.
   kCreateCollection,
   kDropCollection,

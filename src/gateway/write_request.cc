@@ -82,6 +82,7 @@ Status WriteOperation::CheckStrictMode(const StrictModeChecker& strict) const {
 }
 
 Status WriteOperation::Validate(const cluster::CollectionInfo& info, const Limits& limits) const {
+  if (info.is_mirror()) return ReadOnlyError(collection);
   VECTRON_RETURN_IF_ERROR(ValidateSession(options.write_session));
   VECTRON_RETURN_IF_ERROR(CheckEmbeddingModels(info.config, options.embedding_models));
   VECTRON_RETURN_IF_ERROR(ValidateWrite(info.config, op_, limits));

@@ -1,6 +1,7 @@
 vectron_library(vectron_model
   SOURCES
     api_key.cc
+    change_feed.cc
     cluster_version.cc
     collection.cc
     derived_vectors.cc

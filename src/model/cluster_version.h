@@ -47,6 +47,8 @@ inline constexpr Feature kClone{3, "cloning a collection"};
 inline constexpr Feature kDerivedVectors{3, "derived vector fields"};
 inline constexpr Feature kDirectTransfers{3, "transfers between workers and backup targets"};
 inline constexpr Feature kAutoQuantization{3, "automatic quantization"};
+inline constexpr Feature kChangeFeed{3, "the change feed"};
+inline constexpr Feature kStandby{3, "a standby"};
 inline constexpr Feature kEmptiedSources{2, "recovery of a lost source of a resharding"};
 
 // Use this to choose between an old and a new format or behavior.

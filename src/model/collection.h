@@ -211,6 +211,7 @@ struct HashRange {
   uint64_t last = ~uint64_t{0};
 
   bool Contains(uint64_t hash) const { return first <= hash && hash <= last; }
+  bool Contains(const HashRange& other) const { return first <= other.first && other.last <= last; }
   bool Overlaps(const HashRange& other) const { return first <= other.last && other.first <= last; }
   // Requires Overlaps(other).
   HashRange Intersection(const HashRange& other) const {

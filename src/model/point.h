@@ -104,7 +104,7 @@ struct Point {
   // A JSON object as sent by the client, or empty if there is no payload.
   std::string payload;
   // If not 0, an upsert stores this as the time of the point's last write, in seconds since the
-  // Unix epoch. Only the feeds of a resharding set it.
+  // Unix epoch. Only feeds set it.
   uint32_t written_at_s = 0;
 
   bool operator==(const Point&) const = default;

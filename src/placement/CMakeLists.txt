@@ -17,6 +17,7 @@ vectron_library(vectron_placement
     lag_meter.cc
     liveness.cc
     map_watchers.cc
+    mirrors.cc
     node_selector.cc
     admin_commands.cc
     pending_changes.cc

@@ -195,6 +195,11 @@ StatusOr<AdminPlan> PlanChange(const cluster::PublishCollection& change, const C
   return AdminPlan{commands::PublishCollection(change)};
 }
 
+StatusOr<AdminPlan> PlanChange(const cluster::ChangeStandby& change, const ClusterView& view) {
+  VECTRON_RETURN_IF_ERROR(RequireFeature(kStandby, view.catalog().cluster_version));
+  return AdminPlan{commands::ChangeStandby(change)};
+}
+
 StatusOr<AdminPlan> PlanChange(const cluster::SetPayloadIndex& change, const ClusterView& view) {
   cluster::SetPayloadIndex normalized = change;
   VECTRON_ASSIGN_OR_RETURN(const PayloadPath field, PayloadPath::Parse(change.field));

@@ -530,6 +530,8 @@ StatusOr<CommandResult> Apply(const pb::UndeleteCollection& command, Catalog* ca
                      "the collection was purged or undeleted meanwhile");
   VECTRON_RETURN_IF_ERROR(CheckCanTakeName(found->collection, command.name(), *catalog));
   cluster::CollectionInfo info = std::move(found->collection);
+  // The primary no longer has it, or the standby would have undeleted it.
+  info.attributes.policies.clear_origin();
   catalog->dropped.erase(found);
   return AddUnderName(std::move(info), command.name(), catalog);
 }
@@ -602,6 +604,7 @@ StatusOr<CommandResult> Publish(const Command& message, Catalog* catalog) {
   cluster::CollectionInfo info = std::move(catalog->collections.extract(staging).mapped());
   info.config.name = command.name;
   info.attributes = command.attributes;
+  info.attributes.policies.clear_origin();  // A copy of a mirror is not one.
   info.aliases = exists ? existing->second.aliases : std::vector<std::string>();
   for (cluster::ShardInfo& shard : info.shards) {
     // As after a restore, the log alone does not hold the shard's points.
@@ -1030,6 +1033,7 @@ void CopyMapFields(const Catalog& newer, Catalog* catalog) {
   catalog->placement = newer.placement;
   catalog->tombstones = newer.tombstones;
   catalog->api_keys = newer.api_keys;
+  catalog->standby = newer.standby;
 }
 
 // Advances every id counter past the highest id in use, plus a safety gap. The gap covers the ids
@@ -1090,6 +1094,79 @@ StatusOr<CommandResult> Apply(const pb::RecoverPlacement& command, Catalog* cata
 
 void RaiseShardFences(const Fence& fence, cluster::CollectionInfo* info) {
   ForEachShard(info, [&](cluster::ShardInfo& shard) { shard.fence.RaiseTo(fence); });
+}
+
+// Gives a collection the settings of `desired`, and takes it out of the catalog.
+StatusOr<cluster::CollectionInfo> ExtractWithSettings(const cluster::CollectionInfo& desired,
+                                                      Catalog* catalog) {
+  if (const auto dropped = FindDropped(desired.id.value(), catalog);
+      dropped != catalog->dropped.end()) {
+    cluster::CollectionInfo info = std::move(dropped->collection);
+    catalog->dropped.erase(dropped);
+    AddUnderName(std::move(info), MakeStagingName(desired.id.value()), catalog);
+  }
+  const cluster::CollectionInfo* const found = FindById(desired.id, *catalog);
+  if (found == nullptr) return CollectionNotFound(desired.config.name);
+  const cluster::CollectionInfo before = *found;
+  cluster::ChangeSettings change{{before.config, before.attributes},
+                                 {before.config, desired.attributes}};
+  change.to.config.vectors = desired.config.vectors;
+  pb::ChangeSettings message;
+  ToProto(change, &message);
+  // It may be fenced like a collection that is being dropped, because it is also being renamed.
+  catalog->collections.at(before.config.name).pending_change_scope = FenceScope::kNone;
+  VECTRON_RETURN_IF_ERROR(Apply(message, catalog).status());
+  cluster::CollectionInfo info =
+      std::move(catalog->collections.extract(before.config.name).mapped());
+  info.pending_change_scope = before.pending_change_scope;
+  info.payload_schema.clear();
+  for (auto [field, index] : desired.payload_schema) {
+    VECTRON_RETURN_IF_ERROR(PayloadPath::Parse(field).status());
+    VECTRON_RETURN_IF_ERROR(NormalizePayloadIndex(&index));
+    VECTRON_RETURN_IF_ERROR(PutPayloadIndex(field, index, &info.payload_schema));
+  }
+  // The shards get their vector fields and their role with a fence. A fenced change raises none
+  // for a staging collection, nor for one that it renames.
+  if (info.config.vectors != before.config.vectors || info.is_mirror() != before.is_mirror()) {
+    ++catalog->map_version;
+    RaiseShardFences({catalog->map_version, catalog->map_version}, &info);
+  }
+  return info;
+}
+
+Status ChangeMirrors(const std::vector<cluster::CollectionInfo>& all_desired, Catalog* catalog) {
+  // All leave the catalog first, so that they can swap names and aliases.
+  std::vector<cluster::CollectionInfo> extracted;
+  for (const cluster::CollectionInfo& desired : all_desired) {
+    VECTRON_ASSIGN_OR_RETURN(extracted.emplace_back(), ExtractWithSettings(desired, catalog));
+  }
+  for (size_t i = 0; i < extracted.size(); ++i) {
+    const std::string& name = all_desired[i].config.name;
+    VECTRON_RETURN_IF_ERROR(ValidateCollectionName(name));
+    if (catalog->collections.contains(name) || AliasTargetsOf(*catalog).contains(name))
+      return MakeError(Reason::kCollectionExists, fmt::format("the name '{}' is taken", name));
+    extracted[i].aliases = all_desired[i].aliases;
+    const FenceScope pending = extracted[i].pending_change_scope;
+    const bool keeps_name = extracted[i].config.name == name;
+    AddUnderName(std::move(extracted[i]), name, catalog);
+    if (keeps_name) catalog->collections.at(name).pending_change_scope = pending;
+  }
+  return OkStatus();
+}
+
+StatusOr<CommandResult> ChangeStandby(const Command& message, Catalog* catalog) {
+  VECTRON_ASSIGN_OR_RETURN(const auto command,
+                           FromProto<cluster::ChangeStandby>(message.change_standby()));
+  if (command.standby.message.revision() != catalog->standby.message.revision() + 1)
+    return MakeError(Reason::kConditionFailed, "the standby was changed concurrently");
+  if (!command.drop.empty() || !command.collections.empty()) {
+    Catalog changed = *catalog;
+    if (!command.drop.empty()) DropIfExists(command.drop, message, &changed);
+    VECTRON_RETURN_IF_ERROR(ChangeMirrors(command.collections, &changed));
+    *catalog = std::move(changed);
+  }
+  catalog->standby = command.standby;
+  return CommandResult{0, ++catalog->map_version};
 }
 
 StatusOr<CommandResult> Apply(const pb::RaiseFences& command, Catalog* catalog) {
@@ -1177,6 +1254,8 @@ StatusOr<CommandResult> ApplyBody(const Command& command, Catalog* catalog) {
       return Apply(command.clone_collection(), command.time_ms(), catalog);
     case Command::kPublishCollection:
       return Publish(command, catalog);
+    case Command::kChangeStandby:
+      return ChangeStandby(command, catalog);
     case Command::kChangeSettings:
       return Apply(command.change_settings(), catalog);
     case Command::kChangeAliases:
@@ -1278,6 +1357,7 @@ cluster::ClusterMapPtr MakeClusterMap(const Catalog& catalog) {
   for (const auto& [name, info] : catalog.collections) map->collections.emplace(name, info);
   for (const auto& [node, info] : catalog.nodes) map->nodes.push_back(info);
   map->dropped = catalog.dropped;
+  map->standby = catalog.standby;
   map->placement = catalog.placement;
   map->tombstones.assign(catalog.tombstones.begin(), catalog.tombstones.end());
   for (const auto& [name, key] : catalog.api_keys) map->api_keys.emplace(key.secret_hash, key);
@@ -1297,6 +1377,7 @@ Catalog CatalogFromMap(const cluster::ClusterMap& map) {
   catalog.collections.insert(map.collections.begin(), map.collections.end());
   for (const NodeInfo& info : map.nodes) catalog.nodes.emplace(info.node, info);
   catalog.dropped = map.dropped;
+  catalog.standby = map.standby;
   catalog.placement = map.placement;
   catalog.tombstones.insert(map.tombstones.begin(), map.tombstones.end());
   for (const auto& [hash, key] : map.api_keys) catalog.api_keys.emplace(key.name, key);

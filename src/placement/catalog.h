@@ -47,6 +47,7 @@ struct Catalog {
   // The highest feature version that all non-removed nodes support. It never decreases.
   ClusterVersion cluster_version = 1;
   std::map<std::string, ApiKey> api_keys;  // keyed by name
+  cluster::StandbyState standby;
 
   bool operator==(const Catalog&) const = default;
 };

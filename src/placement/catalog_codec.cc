@@ -20,6 +20,8 @@ void MapPlacementSize(auto& io, auto& value, auto& message) {
 VECTRON_MAP_PROTO(placement::Catalog, internal::placement::Catalog) {
   VECTRON_FIELDS(cluster_id, map_version, cluster_version, next_node, next_collection, next_shard,
                  next_replica, placement, tombstones, generations, dropped);
+  if (message.has_standby() || value.standby != cluster::StandbyState())
+    VECTRON_FIELD(standby, value.standby);
   MapPlacementSize(io, value, VECTRON_SUBMESSAGE(placement));
   VECTRON_KEYED_FIELD(collections, value.collections, config.name);
   VECTRON_KEYED_FIELD(nodes, value.nodes, node);
@@ -93,6 +95,8 @@ Status CheckValues(const Command& command) {
           .status();
     case Command::kChangeSettings:
       return FromProto<cluster::ChangeSettings>(command.change_settings()).status();
+    case Command::kChangeStandby:
+      return FromProto<cluster::ChangeStandby>(command.change_standby()).status();
     case Command::kSetPayloadIndex:
       return IndexChangeOf(command.set_payload_index()).status();
     case Command::kCreateApiKey:

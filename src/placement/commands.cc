@@ -124,6 +124,12 @@ Command RequestShardCount(const std::string& collection, uint32_t shard_count) {
   return command;
 }
 
+Command ChangeStandby(const cluster::ChangeStandby& change) {
+  Command command;
+  ToProto(change, command.mutable_change_standby());
+  return command;
+}
+
 Command CreateApiKey(const ApiKey& key) {
   Command command;
   ToProto(key, command.mutable_create_api_key());

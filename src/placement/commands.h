@@ -35,6 +35,9 @@ Command SetPayloadIndex(const cluster::SetPayloadIndex& change);
 Command SetReplicationFactor(const std::string& collection, uint32_t factor);
 Command RequestShardCount(const std::string& collection, uint32_t shard_count);
 
+// Standbys.
+Command ChangeStandby(const cluster::ChangeStandby& change);
+
 // API keys.
 Command CreateApiKey(const ApiKey& key);
 Command RevokeApiKey(const std::string& name);

@@ -19,6 +19,7 @@
 #include "placement/commands.h"
 #include "placement/dropped_collections.h"
 #include "placement/labels.h"
+#include "placement/mirrors.h"
 
 namespace vectron::placement {
 namespace {
@@ -524,6 +525,7 @@ StatusOr<std::optional<Command>> Driver::PlanCreation(const cluster::CollectionS
   VECTRON_RETURN_IF_ERROR(CheckLeader());                        // only the leader tracks liveness
   VECTRON_RETURN_IF_ERROR(CheckRoomForCollection(catalog, {}));  // The plan checks its replicas.
   VECTRON_RETURN_IF_ERROR(RequireIndexSettings(settings, catalog));
+  VECTRON_RETURN_IF_ERROR(CheckMayAddCollection(catalog, settings.config.name));
   CollectionConfig config = settings.config;
   if (config.replication_factor == 0) {
     config.replication_factor = options_.default_replication_factor;
@@ -564,9 +566,10 @@ Task<bool> Driver::RunDrop(std::string name, Deadline deadline) {
 }
 
 void Driver::KeepDroppedCollection(Command* command) const {
-  if (!command->has_drop_collection() && !command->publish_collection().replace()) return;
   const std::string& name = command->has_drop_collection() ? command->drop_collection().name()
-                                                           : command->publish_collection().name();
+                            : command->publish_collection().replace()
+                                ? command->publish_collection().name()
+                                : command->change_standby().drop();
   const CatalogPtr catalog = machine_->Current();
   const auto found = catalog->collections.find(name);
   if (found == catalog->collections.end() || IsStagingName(name) ||

@@ -5,6 +5,7 @@
 
 #include "placement/commands.h"
 #include "placement/fencing.h"
+#include "placement/mirrors.h"
 
 namespace vectron::placement {
 namespace {
@@ -25,6 +26,8 @@ struct FencePlan {
 StatusOr<FencePlan> PlanFences(const Command& command, const Catalog& catalog) {
   Catalog changed = catalog;
   VECTRON_RETURN_IF_ERROR(ApplyCommand(command, &changed).status());
+  if (!command.has_change_standby())
+    VECTRON_RETURN_IF_ERROR(CheckLeavesMirrorsAlone(catalog, changed));
   FencePlan plan{RequiredFences(catalog, changed)};
   plan.must_raise = !plan.scopes.empty() && !CheckFencesRaised(plan.scopes, catalog).ok();
   // A command that changes nothing may be a retry of a committed change, so it waits too.

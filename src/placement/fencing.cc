@@ -8,13 +8,14 @@
 namespace vectron::placement {
 namespace {
 
-// No request depends on the state of a backfill, which changes every few seconds while one runs.
-bool AreEqualButForBackfill(const cluster::CollectionAttributes& a,
-                            const cluster::CollectionAttributes& b) {
-  if (!b.policies.has_backfill()) return a == b;
-  cluster::CollectionAttributes updated = a;
-  *updated.policies.mutable_backfill() = b.policies.backfill();
-  return updated == b;
+// No request depends on the state of a backfill, which changes every few seconds while one runs. A
+// change of the origin raises the fence by itself, and must not wait for shards that are down.
+bool AreEqualForRequests(cluster::CollectionAttributes a, cluster::CollectionAttributes b) {
+  for (model::Policies* policies : {&a.policies, &b.policies}) {
+    policies->clear_backfill();
+    policies->clear_origin();
+  }
+  return a == b;
 }
 
 FenceScope ScopeOfChange(const cluster::CollectionInfo& before,
@@ -22,7 +23,8 @@ FenceScope ScopeOfChange(const cluster::CollectionInfo& before,
   // Changing the number of replicas needs no fence: it does not affect how requests are handled,
   // and it must be possible while shards are down.
   const bool keeps_settings = before.config.vectors == after.config.vectors &&
-                              AreEqualButForBackfill(before.attributes, after.attributes) &&
+                              (before.attributes == after.attributes ||
+                               AreEqualForRequests(before.attributes, after.attributes)) &&
                               before.payload_schema == after.payload_schema;
   const bool keeps_aliases = std::includes(after.aliases.begin(), after.aliases.end(),
                                            before.aliases.begin(), before.aliases.end());

@@ -331,7 +331,15 @@ class CollectionPlanner {
     if (shards_.size() < minimum) return StepToward(shards_, minimum);
     if (view_.typical_memory_bytes() == 0) return std::nullopt;
     const std::optional<Wish> split = NextSplit();
-    return split.has_value() ? split : NextMerge();
+    return split.has_value() && MaySplit(*split) ? split : NextMerge();
+  }
+
+  bool MaySplit(const Wish& split) const {
+    return !collection_.is_mirror() ||
+           std::all_of(split.ranges.begin() + 1, split.ranges.end(), [&](const HashRange& range) {
+             return MaySplitMirrorAt(collection_.attributes.policies.origin(),
+                                     collection_.config.is_multitenant, range.first);
+           });
   }
 
   std::optional<Wish> NextSplit() const {

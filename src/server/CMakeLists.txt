@@ -41,7 +41,7 @@ vectron_library(vectron_server
     version.cc
     web_origin.cc
   DEPS vectron_api_grpc vectron_api_qdrant_grpc vectron_api_rest vectron_backup vectron_cluster
-       vectron_consensus vectron_embedding vectron_placement vectron_worker
+       vectron_consensus vectron_embedding vectron_placement vectron_standby vectron_worker
   PRIVATE_DEPS vectron_index vectron_storage vectron_xxhash yaml-cpp)
 add_dependencies(vectron_server vectron_revision)
 target_include_directories(vectron_server PRIVATE "${VECTRON_GENERATED_DIR}")

@@ -535,6 +535,17 @@ std::vector<Setting> ResourceSettings() {
           "start to erase deleted and overwritten data from a replica's files within this time, "
           "which may rewrite the replica; 0 waits until a fifth of it is garbage",
           &ServeConfig::compaction_delay_seconds_max, 0, 30 * 86'400),
+      {.name = "change-log-bytes",
+       .value_name = "BYTES",
+       .help = "how far a standby or another reader of the change feed may fall behind a shard "
+               "before it must copy again; a change takes about 60 bytes, or the whole point if it "
+               "is in an atomic batch; a shard that is followed keeps up to twice this much",
+       .parse = [](std::string_view value, ServeConfig* config) -> Status {
+         VECTRON_ASSIGN_OR_RETURN(config->change_log_bytes,
+                                  ParseBytes(value, 1 << 10, uint64_t{1} << 40));
+         return OkStatus();
+       },
+       .show = [](const ServeConfig& config) { return ShowBytes(config.change_log_bytes); }},
       {.name = "memory-limit-bytes",
        .value_name = "BYTES",
        .help = "memory limit of the process; writes that add data are rejected as usage approaches "

@@ -102,6 +102,7 @@ struct ServeConfig {
   uint64_t disk_reserve_bytes = 512ull << 20;
   int compaction_delay_seconds_max = 0;  // 0: no deadline
   uint64_t memory_limit_bytes = 0;       // 0: the cgroup limit or the physical memory
+  uint64_t change_log_bytes = 64 << 20;
   int cluster_version_max = NewestClusterVersion();
   // How long the node trusts its cached API keys while it cannot refresh them. 0 means no limit.
   int key_staleness_seconds_max = 300;

@@ -8,6 +8,7 @@
 #include <future>
 
 #include "api/grpc/grpc_service.h"
+#include "api/grpc/standby_methods.h"
 #include "api/qdrant_grpc/services.h"
 #include "api/rest/rest_api.h"
 #include "backup/backup_engine.h"
@@ -118,7 +119,8 @@ worker::WorkerOptions WorkerOptionsOf(const ServeConfig& config, const DataDir& 
   options.dir = dir.shards_path();
   options.quarantine_dir = dir.quarantine_path();
   options.disk_reserve_bytes = config.disk_reserve_bytes;
-  if (config.compaction_delay_seconds_max > 0)
+  options.is_erasure_automatic = config.compaction_delay_seconds_max > 0;
+  if (options.is_erasure_automatic)
     options.compaction_delay_max = std::chrono::seconds(config.compaction_delay_seconds_max);
   if (const TestConfig* const test = ActiveTestConfig()) {
     options.compaction_delay_max =
@@ -573,7 +575,17 @@ void Node::Serve() {
       .limits = config_.limits,
       .request_memory = request_memory_,
       .cluster_id = identity_.cluster_id,
+      .change_log_bytes = config_.change_log_bytes,
       .key_staleness_max = std::chrono::seconds(config_.key_staleness_seconds_max),
+  });
+  standby_->Start({
+      .runtime = runtime_,
+      .cluster_id = identity_.cluster_id,
+      .node = identity_.node,
+      .placement = network_->placement(),
+      .gateway = gateway_.get(),
+      .find_worker = std::bind_front(&Node::FindWorker, this),
+      .cached_map = [this] { return local_status_->Map(); },
   });
   RequireAuthIfKeysExist();
   access_->Open(gateway_.get());
@@ -709,6 +721,8 @@ Status Node::ListenAll() {
                                                    .default_timeout = rest_options.default_timeout,
                                                    .backups = backups_.get()});
   grpc_services_.push_back(api::MakeGrpcService(service_options));
+  standby_ = standby::StandbyService::Make(metrics_.get());
+  grpc_services_.push_back(api::MakeStandbyMethods(service_options, standby_.get()));
   std::vector<net::Service*> services;
   for (const auto& service : grpc_services_) services.push_back(service.get());
   net::GrpcServerOptions grpc_options;
@@ -775,6 +789,7 @@ void Node::Stop(std::chrono::milliseconds grace) {
     grpc_stop.Join();
   }
   if (gateway_ != nullptr) gateway_->CancelWritesAt(runtime_->Now());
+  if (standby_ != nullptr) standby_->Stop();
   if (embedder_ != nullptr) embedder_->Stop();
   if (reranker_ != nullptr) reranker_->Stop();
   if (worker_ != nullptr) {

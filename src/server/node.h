@@ -21,6 +21,7 @@
 #include "server/housekeeper.h"
 #include "server/membership/identity.h"
 #include "server/membership/readiness.h"
+#include "standby/standby_service.h"
 
 namespace vectron::backup {
 class BackupEngine;
@@ -225,6 +226,7 @@ class Node {
   std::unique_ptr<embedding::HttpEmbedder> reranker_;  // likewise
   std::unique_ptr<gateway::Gateway> gateway_;
   std::unique_ptr<backup::BackupEngine> backups_;
+  std::unique_ptr<standby::StandbyService> standby_;
   std::unique_ptr<ReadinessChecker> readiness_checker_;
   prometheus::Gauge& ready_gauge_;
   prometheus::Gauge& cluster_version_gauge_;

@@ -12,6 +12,8 @@ vectron_library(vectron_shard
     index/stored_point_reader.cc
     index/stored_vectors.cc
     maintenance/backup_export.cc
+    maintenance/batch_builder.cc
+    maintenance/change_log_reader.cc
     maintenance/clone_seed.cc
     maintenance/compaction.cc
     maintenance/expiry_scan.cc

@@ -166,8 +166,11 @@ void ClusterLink::ScheduleReplicaCheck() {
 
 // A shard's fence is the minimum cluster map version that the shard accepts in a request.
 void ClusterLink::CommitFence(const HostedShard& hosted) {
-  if (hosted.shard->applied().fence.version() >= hosted.info.fence.version()) return;
-  const shard::ShardDescriptorPtr descriptor = hosted.shard->applied().descriptor;
+  const shard::AppliedState state = hosted.shard->applied();
+  // A new mirror has the right fence but not yet the right role.
+  const bool has_role = state.resharding.is_read_only() == hosted.is_read_only;
+  if (state.fence.version() >= hosted.info.fence.version() + (has_role ? 0 : 1)) return;
+  const shard::ShardDescriptorPtr& descriptor = state.descriptor;
   if (descriptor == nullptr || !fences_in_flight_.insert(hosted.info.id).second) return;
   // Adding or removing a vector field raises the fence, so the fence command also carries the
   // collection's vector fields. They are sent even if the shard already has the same fields,
@@ -175,7 +178,8 @@ void ClusterLink::CommitFence(const HostedShard& hosted) {
   environment_.host->Propose(
       hosted.group(),
       {{},
-       shard::EncodeFenceCommand(hosted.info.fence, *descriptor, &hosted.collection->vectors),
+       shard::EncodeFenceCommand(hosted.info.fence, *descriptor, &hosted.collection->vectors,
+                                 hosted.is_read_only),
        DiskSpaceUse::kEssential},
       environment_.clock->Now() + kCallTimeout,
       OnTimerThread([shard = hosted.info.id](ClusterLink& self, const auto& applied) {

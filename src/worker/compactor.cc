@@ -58,9 +58,10 @@ struct Compactor::Job {
   Status status;
 };
 
-Compactor::Compactor(const Environment& environment, Duration delay_max)
+Compactor::Compactor(const Environment& environment, Duration delay_max, bool always_erases)
     : environment_(environment),
       delay_max_(delay_max),
+      always_erases_(always_erases),
       completed_(CompactionCounter(environment.metrics, "completed")),
       failed_(CompactionCounter(environment.metrics, "failed")),
       shards_with_garbage_(prometheus::BuildGauge()
@@ -156,8 +157,8 @@ void Compactor::RunDueCompactions() {
   while (!stopping_ && environment_.runtime->Now() - begin < kAutomaticRunTimeMax) {
     const std::optional<ShardId> shard = PopDueShard();
     if (!shard) break;
-    jobs.push_back(
-        Begin(*shard, {}, kAutomaticTruncationTimeout, IsMemoryFull() ? Duration() : kViewWaitMax));
+    jobs.push_back(Begin(*shard, {}, kAutomaticTruncationTimeout,
+                         IsMemoryFull() ? Duration() : kViewWaitMax, always_erases_));
     if (jobs.back()->status.ok()) CoverageMark("compacted_automatically");
   }
   Finish(jobs);
@@ -172,7 +173,8 @@ void Compactor::Compact(ShardId shard, const cluster::ReadOptions& read,
   auto responder = std::make_shared<Responder<cluster::CompactResult>>(std::move(done));
   const bool queued = TrySubmit([this, shard, read, responder] {
     std::vector<std::unique_ptr<Job>> jobs;
-    const Job& job = *jobs.emplace_back(Begin(shard, read, kRequestedTruncationTimeout, {}));
+    const Job& job = *jobs.emplace_back(
+        Begin(shard, read, kRequestedTruncationTimeout, {}, /*is_erasure=*/true));
     Finish(jobs);
     if (!job.status.ok()) return (*responder)(job.status);
     (*responder)(cluster::CompactResult{job.hosted->shard->Stats().store_bytes});
@@ -193,7 +195,8 @@ void Compactor::PurgeDiscardedEntries(Callback<cluster::CompactResult> done) {
 }
 
 std::unique_ptr<Compactor::Job> Compactor::Begin(ShardId shard, const cluster::ReadOptions& read,
-                                                 Duration log_timeout, Duration view_wait_max) {
+                                                 Duration log_timeout, Duration view_wait_max,
+                                                 bool is_erasure) {
   auto job = std::make_unique<Job>();
   job->shard = shard;
   job->read = read;
@@ -207,8 +210,8 @@ std::unique_ptr<Compactor::Job> Compactor::Begin(ShardId shard, const cluster::R
     job->cancelled = !ShouldRun(*job);
     jobs_.insert(job.get());
   }
-  job->status =
-      job->compaction.emplace(job->hosted->shard.get(), &job->cancelled).Run(view_wait_max);
+  job->status = job->compaction.emplace(job->hosted->shard.get(), &job->cancelled, is_erasure)
+                    .Run(view_wait_max);
   if (!job->status.ok()) {
     // Destroy the compaction now. If a snapshot has replaced the shard's data, the compaction's
     // reference would keep the old data from being freed.

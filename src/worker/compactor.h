@@ -37,7 +37,9 @@ class Compactor {
   };
 
   // A replica is due for compaction at most `delay_max` after deleted data is first seen in it.
-  Compactor(const Environment& environment, Duration delay_max);
+  // If `always_erases` is set, every compaction is an erasure (shard::Compaction), and not only the
+  // requested ones.
+  Compactor(const Environment& environment, Duration delay_max, bool always_erases);
   ~Compactor();
 
   // Starts compactions that are due and cancels those no longer needed. Call about once a second.
@@ -63,7 +65,7 @@ class Compactor {
   std::optional<ShardId> PopDueShard();
   // Compacts the replica and truncates its log. Stores the outcome in the job's status.
   std::unique_ptr<Job> Begin(ShardId shard, const cluster::ReadOptions& read, Duration log_timeout,
-                             Duration view_wait_max);
+                             Duration view_wait_max, bool is_erasure);
   // Purges the Raft log files once for all jobs. Then, for each successful job, subtracts the
   // reclaimed data from the replica's garbage counters.
   void Finish(const std::vector<std::unique_ptr<Job>>& jobs);
@@ -71,6 +73,7 @@ class Compactor {
 
   const Environment environment_;
   const Duration delay_max_;
+  const bool always_erases_;
   prometheus::Counter& completed_;
   prometheus::Counter& failed_;
   prometheus::Gauge& shards_with_garbage_;

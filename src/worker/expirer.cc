@@ -28,7 +28,8 @@ void Expirer::Run() {
   std::map<ReplicaId, ReplicaState> previous = std::exchange(replicas_, {});
   std::map<ShardId, uint64_t> unreadable_time_counts;
   for (const HostedShardPtr& hosted : environment_.table->All()) {
-    if (!IsActive(hosted->expiry)) continue;
+    // A mirror gets the primary's deletes.
+    if (!IsActive(hosted->expiry) || hosted->is_read_only) continue;
     replicas_.insert(previous.extract(hosted->replica));
     ReplicaState& state = replicas_[hosted->replica];
     const shard::ExpiryCutoff cutoff = CutoffOf(*hosted, &state.ages);

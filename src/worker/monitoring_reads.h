@@ -20,6 +20,10 @@ namespace vectron::worker {
 
 shard::ReadPurpose PurposeOf(const cluster::CountRequest& request);
 shard::ReadPurpose PurposeOf(const cluster::AggregationRequest& request);
+// The change feed needs no index.
+inline shard::ReadPurpose PurposeOf(const cluster::ChangesRequest&) {
+  return shard::ReadPurpose::kMonitoring;
+}
 template <typename OtherRequest>
 shard::ReadPurpose PurposeOf(const OtherRequest&) {
   return shard::ReadPurpose::kUse;

@@ -15,14 +15,17 @@
 #include "base/coverage_mark.h"
 #include "base/responder.h"
 #include "base/retry_window.h"
+#include "model/change_feed.h"
 #include "model/derived_vectors.h"
 #include "model/payload/filter.h"
 #include "model/resharding.h"
 #include "model/validation.h"
 #include "model/vector_values.h"
+#include "model/write_codec.h"
 #include "model/write_op.h"
 #include "shard/apply/change_feed.h"
 #include "shard/apply/command.h"
+#include "shard/maintenance/change_log_reader.h"
 #include "shard/maintenance/verification.h"
 #include "shard/read/search_effort.h"
 #include "shard/read/shard_reader.h"
@@ -172,6 +175,41 @@ bool IsSmall(const cluster::CountRequest& request, const CollectionConfig&) {
   return request.filter.empty() && !request.expired_by.has_value();
 }
 bool IsSmall(const cluster::AggregationRequest&, const CollectionConfig&) { return false; }
+bool IsSmall(const cluster::ChangesRequest&, const CollectionConfig&) { return false; }
+
+// Checks that a shard with this fence has the settings that the reader of its changes knows.
+Status CheckSettingsAreKnown(const internal::FeedRead& read, const Fence& fence) {
+  if (read.map_version() == 0) return OkStatus();
+  if (fence.version() < read.fence_version())
+    return RecoveringError("the shard is committing a metadata change");
+  if (fence.version() <= read.map_version()) return OkStatus();
+  return MakeError(Reason::kConditionFailed, "the collection's settings have changed");
+}
+
+// Checks a batch that a standby has received from another cluster.
+Status CheckMirroredBatch(const HostedShard& hosted, const shard::Command& command) {
+  VECTRON_RETURN_IF_ERROR(ValidatePositions(command.feed->from_positions()));
+  VECTRON_RETURN_IF_ERROR(ValidatePositions(command.feed->to_positions()));
+  // The primary may allow larger payloads than this node does.
+  const Limits limits{.payload_bytes_max = SIZE_MAX, .payload_depth_max = kPayloadDepthMax};
+  for (const WriteOp& op : command.feed_writes)
+    VECTRON_RETURN_IF_ERROR(ValidateWrite(*hosted.collection, op, limits));
+  return OkStatus();
+}
+
+// The response of a standby's shard to a batch.
+StatusOr<internal::FeedProgress> MirrorProgressOf(const HostedShard& hosted,
+                                                  uint64_t fence_version) {
+  const shard::AppliedState state = hosted.shard->applied();
+  VECTRON_RETURN_IF_ERROR(hosted.CheckOwnsRange(state));
+  if (state.resharding.is_read_only() != hosted.is_read_only ||
+      state.fence.version() != fence_version || hosted.info.fence.version() != fence_version) {
+    return RecoveringError("the shard is committing a metadata change");
+  }
+  internal::FeedProgress progress;
+  *progress.mutable_positions() = state.resharding.positions();
+  return progress;
+}
 
 DiskSpaceUse DiskSpaceUseOf(const WriteOp& op) {
   if (const auto* batch = std::get_if<AtomicBatch>(&op)) {
@@ -261,7 +299,7 @@ Status MarkStringKeys(shard::ShardReader& reader, Response* response) {
     }
   } else if constexpr (requires { response->records; }) {
     for (Record& record : response->records) mark(record);
-  } else if constexpr (requires { response->page; }) {
+  } else if constexpr (requires { response->page.records; }) {
     for (Record& record : response->page.records) mark(record);
   }
   return status;
@@ -310,6 +348,14 @@ StatusOr<Response> ExecuteRead(const HostedShard& hosted, const Request& request
   VECTRON_RETURN_IF_ERROR(MakeRetryableIfVectorsChanging(validate(hosted, request), hosted));
   if constexpr (std::is_same_v<Request, cluster::CountRequest>) {
     if (auto count = CountFromSummary(request, *hosted.shard)) return *std::move(count);
+  }
+  if constexpr (std::is_same_v<Request, cluster::ChangesRequest>) {
+    VECTRON_RETURN_IF_ERROR(CheckSettingsAreKnown(request.feed, state.fence));
+    if (shard::IsAtEndOfLog(state.resharding, request.feed)) {
+      Response end{.seen_index = state.hash.index};
+      end.page.set_has_caught_up(true);
+      return end;
+    }
   }
   Response response;
   const auto read = [&](shard::ShardReader& reader) -> Status {
@@ -966,11 +1012,72 @@ void RequestHandler::AppendMarker(cluster::AppendMarkerRequest request,
       });
 }
 
-Status RequestHandler::AdmitFeed(const HostedShard& hosted) const {
-  VECTRON_RETURN_IF_ERROR(environment_.admission->CheckDiskSpace(DiskSpaceUse::kAddData));
-  // The memory above the soft limit is for clients, whose writes must not fail because of a split.
-  if (environment_.memory->SpareBytes() == 0)
+void RequestHandler::ReadChanges(cluster::ChangesRequest request,
+                                 Callback<cluster::ChangesResponse> done) {
+  RequestTracker::Ticket ticket = environment_.tracker->Enter();
+  if (!ticket) return done(ShuttingDown());
+  const StatusOr<HostedShardPtr> hosted = FindShard(request.route);
+  if (!hosted.ok()) return done(hosted.status());
+  const shard::AppliedState state = (*hosted)->shard->applied();
+  if (state.resharding.log().has_reader() || state.descriptor == nullptr ||
+      !(*hosted)->CheckOwnsRange(state).ok()) {
+    return ReadChangeLog(std::move(request), std::move(done));
+  }
+  consensus::Proposal proposal{
+      {},
+      shard::EncodeRetentionCommand(request.feed.retention(), *state.descriptor),
+      DiskSpaceUse::kEssential};
+  const Deadline deadline = request.read.deadline;
+  environment_.host->Propose(
+      (*hosted)->group(), std::move(proposal), deadline,
+      [self = shared_from_this(), ticket = std::move(ticket), request = std::move(request),
+       responder =
+           Responder(std::move(done))](const StatusOr<consensus::ProposalResult>& applied) mutable {
+        if (applied.ok()) return self->ReadChangeLog(std::move(request), std::move(responder));
+        responder(IsOutcomeUnknown(applied.status())
+                      ? MakeError(Reason::kUnavailable, "the shard is starting its change log")
+                      : self->TranslateGroupError(applied.status(), request.route.shard));
+      });
+}
+
+void RequestHandler::ReadChangeLog(cluster::ChangesRequest request,
+                                   Callback<cluster::ChangesResponse> done) {
+  const auto validate = [](const HostedShard& hosted, const cluster::ChangesRequest& r) {
+    const HashRange range = DecodeRange(r.feed.range());
+    if (range.first > range.last || !hosted.info.range.Contains(range)) {
+      return InvalidArgument("the request's hash range is invalid");
+    }
+    return ValidatePositions(r.feed.positions());
+  };
+  const auto execute = [](const HostedShard&, const cluster::ChangesRequest& r,
+                          shard::ShardReader& reader) -> StatusOr<cluster::ChangesResponse> {
+    VECTRON_RETURN_IF_ERROR(CheckSettingsAreKnown(r.feed, reader.view().state.fence));
+    VECTRON_ASSIGN_OR_RETURN(internal::FeedPage page,
+                             shard::ReadChangeLog(reader.view(), r.feed, r.read.tenant));
+    return cluster::ChangesResponse{.page = std::move(page)};
+  };
+  Read<cluster::ChangesRequest, cluster::ChangesResponse>(
+      Operation::kReadChanges, std::move(request), std::move(done), validate, execute);
+}
+
+Status RequestHandler::AdmitFeed(const HostedShard& hosted, const shard::Command& command) const {
+  const internal::FeedBatch& batch = *command.feed;
+  for (const WriteOp& op : command.feed_writes) VECTRON_RETURN_IF_ERROR(CheckRange(op, hosted, {}));
+  if (batch.has_fence_version()) {
+    if (batch.fence_version() != hosted.info.fence.version())
+      return RecoveringError("the shard is committing a metadata change");
+    VECTRON_RETURN_IF_ERROR(CheckMirroredBatch(hosted, command));
+    // These writes are a standby's purpose, so they have the rights of a client's.
+    for (const WriteOp& op : command.feed_writes)
+      VECTRON_RETURN_IF_ERROR(hosted.shard->CheckWritable(op));
+  } else if (batch.is_sealed()) {
+    return OkStatus();  // Clients wait for these batches, which are few.
+  } else if (environment_.memory->SpareBytes() == 0) {
+    // The memory above the soft limit is for clients, whose writes must not fail because of a
+    // split.
     return MakeError(Reason::kMemoryFull, "the target's node is short of memory");
+  }
+  VECTRON_RETURN_IF_ERROR(environment_.admission->CheckDiskSpace(DiskSpaceUse::kAddData));
   const AdmissionControl& admission = *environment_.admission;
   const shard::IndexingBacklog backlog = hosted.shard->backlog();
   if (admission.IsIndexingBehind(backlog.vector_count, backlog.scan_fraction)) {
@@ -993,30 +1100,29 @@ void RequestHandler::Feed(cluster::FeedRequest request, Callback<cluster::FeedRe
   if (!batch.ParseFromString(request.batch)) return done(InvalidArgument("malformed feed batch"));
 
   auto respond = [ticket = std::move(ticket), hosted, source = batch.source(),
+                  is_mirror = batch.has_fence_version(), fence_version = batch.fence_version(),
                   done = std::move(done)](const Status& status) mutable {
     if (!status.ok()) return done(status);
-    const auto progress = shard::FeedProgressOf(hosted->shard->applied().resharding, source);
+    const auto progress = is_mirror
+                              ? MirrorProgressOf(*hosted, fence_version)
+                              : shard::FeedProgressOf(hosted->shard->applied().resharding, source);
     if (!progress.ok()) return done(progress.status());
     done(cluster::FeedResponse{progress->SerializeAsString()});
   };
-  if (!batch.has_to()) return respond(OkStatus());
+  const bool is_empty = batch.has_fence_version() ? batch.to_positions().empty() : !batch.has_to();
+  if (is_empty) return respond(OkStatus());
 
-  // Clients wait for the batches after a seal, which are few, so nothing holds those back.
-  const bool is_urgent = batch.is_sealed();
-  if (!is_urgent) {
-    if (const Status admitted = AdmitFeed(*hosted); !admitted.ok()) return respond(admitted);
-  }
+  const DiskSpaceUse use = batch.is_sealed() ? DiskSpaceUse::kEssential : DiskSpaceUse::kAddData;
   consensus::Proposal proposal{
       {},
       shard::EncodeFeedCommand(std::move(batch), *hosted->shard->applied().descriptor,
-                               UsageRuleOf(*hosted)),
-      is_urgent ? DiskSpaceUse::kEssential : DiskSpaceUse::kAddData};
+                               UsageRuleOf(*hosted), environment_.time->LatestSeconds()),
+      use};
   // A committed entry that cannot be decoded would stop every replica.
   const StatusOr<shard::Command> command = shard::DecodeCommand(proposal.command);
   if (!command.ok()) return respond(InvalidArgument(std::string(command.status().message())));
-  for (const WriteOp& op : command->feed_writes) {
-    if (const Status valid = CheckRange(op, *hosted, {}); !valid.ok()) return respond(valid);
-  }
+  if (const Status admitted = AdmitFeed(*hosted, *command); !admitted.ok())
+    return respond(admitted);
   environment_.host->Propose(
       hosted->group(), std::move(proposal), request.deadline,
       [respond = std::move(respond)](const StatusOr<consensus::ProposalResult>& applied) mutable {

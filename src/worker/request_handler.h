@@ -84,6 +84,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   void Compact(cluster::CompactRequest request, Callback<cluster::CompactResult> done);
   void Verify(cluster::VerifyRequest request, Callback<cluster::ContentHash> done);
   void Feed(cluster::FeedRequest request, Callback<cluster::FeedResponse> done);
+  void ReadChanges(cluster::ChangesRequest request, Callback<cluster::ChangesResponse> done);
 
  private:
   struct WriteCall;
@@ -132,8 +133,10 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   // Returns how long to delay the write, or the error with which admission control rejects it.
   StatusOr<Duration> Admit(const WriteOp& op, const HostedShard& hosted, Deadline deadline) const;
 
-  // Returns an error if a target should not take more data now.
-  Status AdmitFeed(const HostedShard& hosted) const;
+  // Returns an error if the shard should not apply this batch of a feed, or not now.
+  Status AdmitFeed(const HostedShard& hosted, const shard::Command& command) const;
+  // ReadChanges, for a shard that keeps its changes.
+  void ReadChangeLog(cluster::ChangesRequest request, Callback<cluster::ChangesResponse> done);
 
   // Common implementation of all reads. `validate(hosted, request)` and `execute(hosted, request,
   // reader)` are specific to the request type.

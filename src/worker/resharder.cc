@@ -64,6 +64,7 @@ internal::FeedBatch EndOfFeeds(const internal::ReshardingState& state) {
   internal::FeedBatch batch;
   batch.mutable_to()->set_phase(FeedCursor::ENDED);
   batch.set_source_count(1);
+  ToProto(HashRange(), batch.mutable_range());  // No cursor of a source is valid any more.
   for (const auto& [source, cursor] : state.cursors()) {
     if (source == batch.source()) {
       *batch.mutable_from() = cursor;  // An earlier attempt raced with a source's last batch.

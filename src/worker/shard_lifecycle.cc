@@ -172,7 +172,8 @@ void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
                          replica.recovered_from,
                          indexes,
                          RoleOf(collection, info.id),
-                         collection.attributes.policies.expiry()};
+                         collection.attributes.policies.expiry(),
+                         collection.is_mirror()};
         if (replica.recovered_from == ReplicaId()) continue;
         const auto old = entries_.find({info.id, replica.recovered_from});
         if (old != entries_.end()) old->second.recovered_id = replica.replica;
@@ -283,7 +284,8 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
     const DesiredState& desired = *entry->desired;
     hosted->shard->Declare(*desired.indexes);
     if (hosted->info != desired.info || *hosted->collection != *desired.collection ||
-        hosted->expiry != desired.expiry || hosted->role != desired.role) {
+        hosted->expiry != desired.expiry || hosted->role != desired.role ||
+        hosted->is_read_only != desired.is_read_only) {
       environment_.table->Put(desired.Host(hosted->replica, hosted->shard));
     }
     return;

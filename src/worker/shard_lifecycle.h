@@ -161,11 +161,12 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     std::shared_ptr<const shard::DeclaredIndexes> indexes = nullptr;
     ReshardingRole role = ReshardingRole::kNone;
     model::Expiry expiry = {};
+    bool is_read_only = false;
 
     HostedShardPtr Host(ReplicaId replica, std::shared_ptr<shard::Shard> shard) const {
       shard->Declare(*indexes);
       return std::make_shared<const HostedShard>(
-          HostedShard{info, replica, collection, std::move(shard), role, expiry});
+          HostedShard{info, replica, collection, std::move(shard), role, expiry, is_read_only});
     }
   };
   struct Entry {

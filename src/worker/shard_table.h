@@ -32,6 +32,7 @@ struct HostedShard {
   std::shared_ptr<shard::Shard> shard;
   ReshardingRole role = ReshardingRole::kNone;
   model::Expiry expiry = {};
+  bool is_read_only = false;  // The collection is a mirror (model/standby.h).
 
   GroupId group() const { return GroupOf(info.id); }
   bool is_resharding() const { return role != ReshardingRole::kNone; }

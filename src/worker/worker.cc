@@ -107,6 +107,10 @@ class WorkerImpl final : public Worker {
   void Feed(cluster::FeedRequest request, Callback<cluster::FeedResponse> done) override {
     handler_->Feed(std::move(request), std::move(done));
   }
+  void ReadChanges(cluster::ChangesRequest request,
+                   Callback<cluster::ChangesResponse> done) override {
+    handler_->ReadChanges(std::move(request), std::move(done));
+  }
 
  private:
   void Shutdown(Deadline deadline, ShardLifecycle::StopMode mode);
@@ -190,7 +194,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
       resources_(std::make_shared<storage::SharedResources>(ResourceOptions(options))),
       compactor_({environment.runtime, &table_, environment.host, resources_.get(), &memory_,
                   environment.metrics},
-                 options.compaction_delay_max),
+                 options.compaction_delay_max, options.is_erasure_automatic),
       scrubber_(
           {options.scrub_bytes_per_second_max, options.scrub_first_delay, options.scrub_interval},
           &table_, scheduler_.get(), environment.runtime),

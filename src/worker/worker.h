@@ -70,6 +70,7 @@ struct WorkerOptions {
 
   // Maximum time between deleting data and scheduling a compaction of its replica.
   Duration compaction_delay_max = Duration::max();
+  bool is_erasure_automatic = false;  // Whether automatic compactions cover the change logs.
 
   // The share of one core that RecallMonitor may use, from 0 (off) to 100.
   int recall_cpu_percent = 1;

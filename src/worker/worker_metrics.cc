@@ -17,6 +17,8 @@ const char* NameOf(Operation operation) {
       return "scroll";
     case Operation::kCount:
       return "count";
+    case Operation::kReadChanges:
+      return "read_changes";
     case Operation::kAggregate:
       return "aggregate";
     case Operation::kAppendMarker:

@@ -24,11 +24,12 @@ enum class Operation : size_t {
   kScroll,
   kCount,
   kAggregate,
+  kReadChanges,
   kAppendMarker,  // Appends a Raft log entry at which all replicas then run kVerify or kCompact.
   kVerify,
   kCompact
 };
-inline constexpr size_t kOperationCount = 9;
+inline constexpr size_t kOperationCount = 10;
 
 // The worker's Prometheus metrics. Values are summed over all shards, because per-shard labels
 // would have unbounded cardinality. Thread-safe.

@@ -95,6 +95,7 @@ REST_RULES = {
     "DELETE ~/vectors/{vector_name}": MANAGE,
     "PUT ~/index": CHANGE_PAYLOAD_INDEXES,
     "DELETE ~/index/{field_name}": CHANGE_PAYLOAD_INDEXES,
+    "POST ~/changes": READ,
     "GET ~/id-sets": READ,
     "GET ~/id-sets/{name}": READ,
     "POST ~/id-sets/{name}/scroll": READ,

@@ -153,3 +153,10 @@ groups:
         annotations:
           summary: "A job to {{ $labels.kind }} a backup failed on {{ $labels.instance }}."
           runbook: docs/operations/runbooks/13-backup-and-restore.md
+      - alert: VectronStandbyLagging
+        expr: max by (namespace, job) (vectron_standby_lag_seconds{job="vectron"}) > 300
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The standby lacks more than five minutes of its primary's writes."
+          runbook: docs/operations/runbooks/19-region-lost.md

@@ -9,7 +9,8 @@ vectron_library(vectron_api_grpc
     grpc_write.cc
     payload_projection.cc
     request_parser.cc
-  DEPS vectron_auth vectron_gateway vectron_net vectron_proto_v1
+    standby_methods.cc
+  DEPS vectron_auth vectron_gateway vectron_net vectron_proto_v1 vectron_standby
   PRIVATE_DEPS vectron_api_rest)
 
 # ThreadSanitizer changes the layout of protobuf's map fields, which crashes the distribution's

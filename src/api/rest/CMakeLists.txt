@@ -18,6 +18,7 @@ vectron_library(vectron_api_rest
     backup_routes.cc
     call.cc
     call_options.cc
+    change_routes.cc
     cluster_routes.cc
     collection_routes.cc
     console_routes.cc

@@ -68,6 +68,7 @@ RestServer::RestServer(const RestOptions& options, auth::AccessControl* access,
   AddWriteRoutes(context_, &router_);
   AddQueryRoutes(context_, &router_);
   AddIdSetRoutes(context_, &router_);
+  AddChangeRoutes(context_, &router_);
   AddTenantRoutes(context_, &router_);
   AddDerivedVectorRoutes(context_, &router_);
   AddGroupedQueryRoutes(context_, &router_);

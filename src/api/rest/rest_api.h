@@ -110,6 +110,7 @@ void AddPointReadRoutes(const RestContext& context, Router* router);
 void AddWriteRoutes(const RestContext& context, Router* router);
 void AddQueryRoutes(const RestContext& context, Router* router);
 void AddIdSetRoutes(const RestContext& context, Router* router);
+void AddChangeRoutes(const RestContext& context, Router* router);  // The change feed.
 void AddTenantRoutes(const RestContext& context, Router* router);
 void AddGroupedQueryRoutes(const RestContext& context, Router* router);
 void AddMatrixRoutes(const RestContext& context, Router* router);  // Distance matrix queries.

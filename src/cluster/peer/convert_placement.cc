@@ -15,6 +15,8 @@ VECTRON_MAP_PROTO(bool, google::protobuf::BoolValue) { VECTRON_FIELD(value, valu
 
 VECTRON_MAP_PROTO(cluster::ClusterMap, peer::ClusterMap) {
   VECTRON_FIELDS(version, cluster_id, cluster_version, nodes, placement, tombstones, dropped);
+  if (message.has_standby() || value.standby != cluster::StandbyState())
+    VECTRON_FIELD(standby, value.standby);
   VECTRON_KEYED_FIELD(collections, value.collections, config.name);
   VECTRON_KEYED_FIELD(api_keys, value.api_keys, secret_hash);
 }
@@ -48,7 +50,8 @@ VECTRON_MAP_PROTO(cluster::ClusterChange, peer::ClusterChange) {
   VECTRON_ONEOF_FIELD(revoke_api_key, value, cluster::RevokeApiKey);
   VECTRON_ONEOF_FIELD(publish_collection, value, cluster::PublishCollection);
   VECTRON_ONEOF_FIELD(clone_collection, value, cluster::CloneCollection);
-  static_assert(std::variant_size_v<cluster::ClusterChange> == 10, "list the new change above");
+  VECTRON_ONEOF_FIELD(change_standby, value, cluster::ChangeStandby);
+  static_assert(std::variant_size_v<cluster::ClusterChange> == 11, "list the new change above");
   io.Require(message.change_case() != 0,
              "type of cluster change; this node may need a newer release");
 }

@@ -410,4 +410,12 @@ VECTRON_MAP_PROTO(cluster::FileTransferResponse, peer::FileTransferResponse) {
 VECTRON_MAP_PROTO(cluster::FeedRequest, peer::FeedRequest) { VECTRON_FIELDS(target, batch); }
 VECTRON_MAP_PROTO(cluster::FeedResponse, peer::FeedResponse) { VECTRON_FIELDS(progress); }
 
+VECTRON_MAP_PROTO(cluster::ChangesRequest, peer::ChangesRequest) {
+  VECTRON_FIELDS(route, read, feed);
+}
+VECTRON_MAP_PROTO(cluster::ChangesResponse, peer::ChangesResponse) {
+  MapReadHeader(io, value, VECTRON_SUBMESSAGE(header));
+  VECTRON_FIELDS(page);
+}
+
 }  // namespace vectron

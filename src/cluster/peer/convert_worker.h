@@ -35,6 +35,8 @@ VECTRON_DECLARE_PROTO(cluster::FileTransferRequest, peer::FileTransferRequest);
 VECTRON_DECLARE_PROTO(cluster::FileTransferResponse, peer::FileTransferResponse);
 VECTRON_DECLARE_PROTO(cluster::FeedRequest, peer::FeedRequest);
 VECTRON_DECLARE_PROTO(cluster::FeedResponse, peer::FeedResponse);
+VECTRON_DECLARE_PROTO(cluster::ChangesRequest, peer::ChangesRequest);
+VECTRON_DECLARE_PROTO(cluster::ChangesResponse, peer::ChangesResponse);
 VECTRON_DECLARE_PROTO(ShardStats, peer::ShardStats);
 
 }  // namespace vectron

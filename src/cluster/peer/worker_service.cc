@@ -19,6 +19,7 @@ WorkerService::WorkerService(const HelloService* hello)
   Add("Verify", &WorkerApi::Verify);
   Add("TransferFiles", &WorkerApi::TransferFiles);
   Add("Feed", &WorkerApi::Feed);
+  Add("ReadChanges", &WorkerApi::ReadChanges);
 }
 
 template <typename Request, typename Response>

@@ -51,6 +51,9 @@ class WorkerStubs::Stub final : public WorkerApi {
     Call({.method = "/vectron.peer.Worker/Feed", .deadline = request.deadline}, request,
          std::move(done));
   }
+  void ReadChanges(ChangesRequest request, Callback<ChangesResponse> done) override {
+    CallCancellable("/vectron.peer.Worker/ReadChanges", request, std::move(done));
+  }
 
  private:
   template <typename Request, typename Response>

@@ -65,6 +65,9 @@ class FakeWorker final : public WorkerApi {
     mark = request;
     done(mark_result);
   }
+  void ReadChanges(ChangesRequest, Callback<ChangesResponse> done) override {
+    done(ChangesResponse());
+  }
   void Feed(FeedRequest, Callback<FeedResponse> done) override {
     done(MakeError(Reason::kUnsupported, "there are no feeds"));
   }

@@ -365,7 +365,7 @@ void Backfiller::Poll() {
       std::max<Duration>(kPollPeriod, std::ssize(jobs_) * kPollPeriodPerCollection);
   std::map<CollectionId, std::unique_ptr<Job>> gone = std::exchange(jobs_, {});
   for (const auto& [name, info] : map->collections) {
-    if (IsStagingName(name) || !HasDerivedFields(info.config.vectors)) continue;
+    if (IsStagingName(name) || info.is_mirror() || !HasDerivedFields(info.config.vectors)) continue;
     jobs_.insert(gone.extract(info.id));
     std::unique_ptr<Job>& job = jobs_[info.id];
     if (job == nullptr) job = std::make_unique<Job>(this);

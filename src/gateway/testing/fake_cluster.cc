@@ -130,6 +130,9 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
     done(result);
   }
 
+  void ReadChanges(cluster::ChangesRequest, Callback<cluster::ChangesResponse> done) override {
+    done(MakeError(Reason::kUnsupported, "the fake has no change log"));
+  }
   void Feed(cluster::FeedRequest, Callback<cluster::FeedResponse> done) override {
     done(MakeError(Reason::kUnsupported, "there are no feeds"));
   }

@@ -51,7 +51,7 @@ pb::ShardCommand CommandWith(const ShardDescriptor& descriptor) {
 }
 
 Status DecodeFeed(pb::FeedBatch* batch, Command* command) {
-  for (const pb::ShardCommand& write : batch->writes()) {
+  for (pb::ShardCommand& write : *batch->mutable_writes()) {
     StatusOr<WriteOp> op = FromProto<WriteOp>(write);
     if (!op.ok()) return Malformed(std::string(op.status().message()));
     if (std::holds_alternative<AtomicBatch>(*op) || std::holds_alternative<DeleteTenant>(*op)) {
@@ -61,8 +61,8 @@ Status DecodeFeed(pb::FeedBatch* batch, Command* command) {
       return Malformed("a change to an id set shares its batch");
     }
     command->feed_writes.push_back(*std::move(op));
+    write.clear_op();
   }
-  batch->clear_writes();
   command->feed = *batch;
   return OkStatus();
 }
@@ -90,8 +90,10 @@ std::string EncodeDescriptorCommand(const ShardDescriptorPtr& descriptor, uint64
 }
 
 std::string EncodeFenceCommand(const Fence& fence, const ShardDescriptor& descriptor,
-                               const std::vector<VectorConfig>* desired_vectors) {
+                               const std::vector<VectorConfig>* desired_vectors,
+                               bool is_read_only) {
   pb::ShardCommand command = CommandWith(descriptor);
+  command.set_is_read_only(is_read_only);
   command.mutable_fence()->set_by_name(fence.min_version_by_name);
   command.mutable_fence()->set_by_alias(fence.min_version_by_alias);
   if (desired_vectors != nullptr) {
@@ -106,9 +108,17 @@ std::string EncodeHandoverCommand(pb::Handover handover, const ShardDescriptor& 
   return command.SerializeAsString();
 }
 
-std::string EncodeFeedCommand(pb::FeedBatch batch, const ShardDescriptor& descriptor,
-                              UsageRule usage_rule) {
+std::string EncodeRetentionCommand(const pb::ChangeRetention& retention,
+                                   const ShardDescriptor& descriptor) {
   pb::ShardCommand command = CommandWith(descriptor);
+  *command.mutable_retention() = retention;
+  return command.SerializeAsString();
+}
+
+std::string EncodeFeedCommand(pb::FeedBatch batch, const ShardDescriptor& descriptor,
+                              UsageRule usage_rule, uint32_t time_s) {
+  pb::ShardCommand command = CommandWith(descriptor);
+  command.set_time_s(time_s);
   command.set_counts_exact_usage(usage_rule == UsageRule::kExact);
   *command.mutable_feed() = std::move(batch);
   return command.SerializeAsString();
@@ -142,6 +152,8 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   if (const Status read = FromProto(*message, &header); !read.ok())
     return Malformed(std::string(read.message()));
   decoded.seed_id = message->seed_id();
+  decoded.is_read_only = message->is_read_only();
+  if (message->has_retention()) decoded.retention = message->retention();
   if (message->has_handover()) decoded.handover = message->handover();
   if (message->has_feed()) VECTRON_RETURN_IF_ERROR(DecodeFeed(message->mutable_feed(), &decoded));
   if (message->has_fence()) {

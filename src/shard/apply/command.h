@@ -51,7 +51,9 @@ struct Command {
   std::optional<Fence> fence = {};  // Mutually exclusive with `op`.
   // The collection's vector fields as of the cluster map version in `fence`.
   std::optional<std::vector<VectorConfig>> desired_vectors = {};
-  // The steps of a resharding (model/resharding.h). `feed_writes` replaces the batch's `writes`.
+  bool is_read_only = false;  // As of that version too.
+  // The steps of feeds. `feed_writes` has the operations of the batch's `writes`.
+  std::optional<internal::ChangeRetention> retention = {};
   std::optional<internal::Handover> handover = {};
   std::optional<internal::FeedBatch> feed = {};
   std::vector<WriteOp> feed_writes = {};
@@ -68,12 +70,15 @@ std::string EncodeDescriptorCommand(const ShardDescriptorPtr& descriptor, uint64
 // are rejected. The entry may be the first command in the log, so it carries the descriptor. If
 // `desired_vectors` is not null, the shard also adds and removes vector fields to match that list.
 std::string EncodeFenceCommand(const Fence& fence, const ShardDescriptor& descriptor,
-                               const std::vector<VectorConfig>* desired_vectors = nullptr);
+                               const std::vector<VectorConfig>* desired_vectors = nullptr,
+                               bool is_read_only = false);
 
 // These entries carry the descriptor too.
 std::string EncodeHandoverCommand(internal::Handover handover, const ShardDescriptor& descriptor);
+std::string EncodeRetentionCommand(const internal::ChangeRetention& retention,
+                                   const ShardDescriptor& descriptor);
 std::string EncodeFeedCommand(internal::FeedBatch batch, const ShardDescriptor& descriptor,
-                              UsageRule usage_rule = UsageRule::kEstimate);
+                              UsageRule usage_rule = UsageRule::kEstimate, uint32_t time_s = 0);
 
 // Returns CORRUPTION for malformed input and INCOMPATIBLE_FORMAT for an entry written by a newer
 // version.

@@ -9,6 +9,7 @@
 
 #include "base/check.h"
 #include "base/json_object.h"
+#include "model/change_feed.h"
 #include "model/derived_vectors.h"
 #include "model/payload/edit.h"
 #include "model/payload/filter.h"
@@ -85,6 +86,8 @@ Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult
   scan_bytes_left_ = header_.scan_bytes_max;
   record_bytes_ = 0;
   is_atomic_batch_ = std::holds_alternative<AtomicBatch>(*command.op);
+  if (!is_feed_) changes_.TrimIfDue(header_.time_s, state_.hash.point_count);
+  records_images_ = changes_.has_log() && (is_feed_ ? feed_write_->is_atomic() : is_atomic_batch_);
   ++write_number_;
   touched_.clear();
   originals_.clear();
@@ -95,6 +98,7 @@ Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult
   const size_t point_count_before = points_.size();
   batch_.SetSavePoint();
   VECTRON_RETURN_IF_ERROR(ApplyAnyOp(index, *std::move(command.op), result));
+  if (result->ok() && records_images_) VECTRON_RETURN_IF_ERROR(RecordImages(index, result));
   if (result->ok()) VECTRON_RETURN_IF_ERROR(CommitUsage(index, result));
   if (result->ok()) {
     batch_.DropSavePoint();
@@ -244,14 +248,41 @@ Status WriteStage::ApplyFeed(LogIndex index, Command command, consensus::Session
                              std::vector<consensus::SessionChange>* session_changes,
                              consensus::ApplyResult* result) {
   *result = EncodeWriteResult(0);
-  const internal::FeedBatch& batch = *command.feed;
-  if (!IsNextBatch(state_.resharding, batch)) return OkStatus();
   is_feed_ = true;
+  const internal::FeedBatch batch = *command.feed;
+  if (batch.has_fence_version()) {
+    if (!IsNextMirroredBatch(state_, batch)) return OkStatus();
+    changes_.TrimIfDue(command.header.time_s, state_.hash.point_count);
+    VECTRON_RETURN_IF_ERROR(ApplyFeedWrites(index, std::move(command), result));
+    if (!result->ok()) return OkStatus();
+    ReplacePositions(DecodeRange(batch.range()), batch.to_positions(),
+                     state_.resharding.mutable_positions());
+    return OkStatus();
+  }
+  if (!IsNextBatch(state_.resharding, batch)) return OkStatus();
+  BeginBatch(batch, &state_.resharding);
+  VECTRON_RETURN_IF_ERROR(ApplyFeedWrites(index, std::move(command), result));
+  if (!result->ok()) return OkStatus();
+  return FinishBatch(batch, index, &state_.resharding, sessions, session_changes);
+}
+
+Status WriteStage::ApplyFeedWrites(LogIndex index, Command command, Result* result) {
+  const internal::FeedBatch& batch = *command.feed;
+  // A batch is applied completely or not at all.
+  for (const WriteOp& op : command.feed_writes) {
+    if (const Status rejection = CheckVectors(WrittenPoints(op)); !rejection.ok()) {
+      *result = rejection;
+      return OkStatus();
+    }
+  }
   const CommandHeader header{.usage_rule = command.header.usage_rule};
-  const IdScope scope = [range = DecodeRange(batch.range())](const PointId& id) {
-    return range.Contains(id.ShardingHash());
-  };
+  const HashRange range =
+      DecodeRange(batch.has_id_set_range() ? batch.id_set_range() : batch.range());
+  const IdScope scope = [range](const PointId& id) { return range.Contains(id.ShardingHash()); };
+  auto write = batch.writes().begin();
   for (WriteOp& op : command.feed_writes) {
+    feed_write_ = &*write++;
+    changes_.Inherit(LogIndex(feed_write_->change_index()), range);
     // The feed of another source deletes a set that it no longer has if the set is empty.
     if (auto* change = std::get_if<ChangeIdSet>(&op)) {
       VECTRON_ASSIGN_OR_RETURN(const auto set, IdSetReader(&store_.database()).Find(change->name));
@@ -259,11 +290,79 @@ Status WriteStage::ApplyFeed(LogIndex index, Command command, consensus::Session
       if (!set.has_value() && change->kind == ChangeIdSet::Kind::kAdd)
         change->kind = ChangeIdSet::Kind::kReplace;
     }
-    // Only the upsert can be rejected, and it comes first.
     VECTRON_RETURN_IF_ERROR(Apply(index, {std::move(op), header}, result, scope));
-    if (!result->ok()) return OkStatus();
+    if (!result->ok()) break;
   }
-  return FinishBatch(batch, index, &state_.resharding, sessions, session_changes);
+  return OkStatus();
+}
+
+void WriteStage::RecordChange(LogIndex index, StagedPoint& point) {
+  point.changing_write_number = write_number_;
+  if (records_images_) return;
+  changes_.RecordPoint(index, point.key,
+                       point.record.exists ? std::optional(point.record.hash.low) : std::nullopt);
+}
+
+std::optional<HashRange> WriteStage::SpanOfBatch() const {
+  if (is_feed_) {
+    return feed_write_->has_span() ? std::optional(DecodeRange(feed_write_->span())) : std::nullopt;
+  }
+  HashRange span{UINT64_MAX, 0};
+  std::optional<std::string_view> tenant;
+  bool has_one_tenant = true;
+  for (const size_t position : touched_) {
+    if (points_[position].changing_write_number != write_number_) continue;
+    const PointId& id = points_[position].id;
+    span = {std::min(span.first, id.ShardingHash()), std::max(span.last, id.ShardingHash())};
+    has_one_tenant &= id.has_tenant() && tenant.value_or(id.tenant()) == id.tenant();
+    tenant = id.tenant();
+  }
+  // The shard has all of the tenant, or all of the collection.
+  const HashRange unit = has_one_tenant ? TenantRangeAt(span.first) : HashRange();
+  return store_.descriptor()->range.Contains(unit) ? std::optional(span) : std::nullopt;
+}
+
+Status WriteStage::RecordImages(LogIndex index, Result* result) {
+  const std::optional<HashRange> span = SpanOfBatch();
+  // A standby applies the images as one log entry.
+  const uint64_t bytes_max = header_.change_bytes_max / 2;
+  uint64_t bytes = 0;
+  const Schema& schema = store_.schema();
+  for (const size_t position : touched_) {
+    const StagedPoint& point = points_[position];
+    const StagedRecord& record = point.record;
+    if (point.changing_write_number != write_number_) continue;
+    if (!record.exists) {
+      changes_.RecordAtomic(index, point.key, std::nullopt, {}, span);
+      continue;
+    }
+    std::vector<NamedVector> stored;
+    if (!point.vectors_changed) {
+      VECTRON_ASSIGN_OR_RETURN(stored, store_.ReadVectors(point.key, record.header, {}, nullptr));
+    }
+    internal::Change::Image image;
+    image.set_payload(
+        std::string(batch_.ValueAt(record.batch_location).substr(kRecordHeaderBytes)));
+    image.set_written_at_s(record.header.written_at_s);
+    for (size_t field_number = 0; field_number < schema.size(); ++field_number) {
+      for (const NamedVector& vector : point.vectors_changed ? point.vectors : stored) {
+        if (schema.Find(vector.name) != field_number) continue;
+        image.set_vector_mask(image.vector_mask() | BitOf(field_number));
+        image.add_vectors(
+            std::string(EncodeVector(schema.vector(field_number), vector, &encoded_vector_)));
+        bytes += ContentBytes(vector);
+      }
+    }
+    bytes += point.key.size() + image.payload().size();
+    if (bytes > bytes_max && !is_feed_) {
+      *result = OverBudget(fmt::format(
+          "its points have more than {} bytes, and the collection's changes are being followed",
+          bytes_max));
+      return OkStatus();
+    }
+    changes_.RecordAtomic(index, point.key, record.hash.low, std::move(image), span);
+  }
+  return OkStatus();
 }
 
 Status WriteStage::OverBudget(std::string_view message) const {
@@ -398,11 +497,10 @@ void WriteStage::Put(StagedPoint& point, RecordHeader header, std::string_view p
   state_.hash.Add(record.hash);
   CountUsage(point, 1);
   state_.totals.Count(header, record.exact_vector_bytes, 1);
-  changes_.RecordPoint(LogIndex(header.version), point.key);
+  RecordChange(LogIndex(header.version), point);
 }
 
 void WriteStage::Remove(LogIndex index, StagedPoint& point) {
-  changes_.RecordPoint(index, point.key);
   SubtractFromState(point);
   batch_.Delete(Store::kPoints, point.key);
   for (size_t field_number = 0; field_number < store_.schema().size(); ++field_number) {
@@ -413,6 +511,7 @@ void WriteStage::Remove(LogIndex index, StagedPoint& point) {
   point.record.changed = true;
   point.vectors_changed = true;
   point.vectors.clear();
+  RecordChange(index, point);
 }
 
 Status WriteStage::CheckVectors(std::span<const Point> points) const {
@@ -701,6 +800,8 @@ Status WriteStage::ApplyOp(LogIndex index, DeletePoints op, Result* result) {
   uint64_t deleted_count = 0;
   for (const size_t position : point_positions) {
     const StagedRecord& record = points_[position].record;
+    // A target inherits the deletion of a point that it never got, because readers may have it.
+    if (!record.exists && state_.resharding.is_filling()) RecordChange(index, points_[position]);
     if (!record.exists || IsExcluded(record)) continue;
     Remove(index, points_[position]);
     ++deleted_count;

@@ -43,14 +43,21 @@ class WriteStage {
   // only entry in the stage.
   Status Apply(LogIndex index, Command command, consensus::ApplyResult* result,
                IdScope scope = nullptr);
-  // Like Apply, for the steps of a resharding. Each must be the only entry in the stage. A batch of
+  // Like Apply, for the steps of feeds. Each must be the only entry in the stage. A batch of
   // a feed that is not the next one has no effect.
   Status ApplyHandover(LogIndex index, const internal::Handover& handover) {
     return changes_.SetHandover(handover, index, store_);
   }
+  void ApplyRetention(LogIndex index, const internal::ChangeRetention& retention) {
+    changes_.Retain(retention, index);
+  }
   Status ApplyFeed(LogIndex index, Command command, consensus::SessionTable* sessions,
                    std::vector<consensus::SessionChange>* session_changes,
                    consensus::ApplyResult* result);
+
+  void EraseImage(uint64_t number, internal::Change change) {
+    changes_.EraseImage(number, std::move(change));
+  }
 
   // Approximate memory held by the stage. The caller uses it to decide when to write the batch.
   size_t memory_bytes() const {
@@ -73,7 +80,11 @@ class WriteStage {
   const StoreState& state() const { return state_; }
   void SetApplied(LogIndex index) { state_.hash.index = index; }
   // Raises the minimum metadata version that the shard accepts in requests (see Fence).
-  void RaiseFence(const Fence& fence) { state_.fence.RaiseTo(fence); }
+  // Whether the shard is read-only changes only with its current fence or a newer one.
+  void RaiseFence(const Fence& fence, bool is_read_only) {
+    if (fence.version() >= state_.fence.version()) SetReadOnly(is_read_only, &state_.resharding);
+    state_.fence.RaiseTo(fence);
+  }
   // Records the current hash of the shard's data as the hash at log index `index`. VerifyShard
   // uses these hashes to compare replicas.
   void RecordHashAt(LogIndex index) {
@@ -103,8 +114,9 @@ class WriteStage {
     std::string key;
     StagedRecord record;
     bool vectors_changed = false;
-    std::vector<NamedVector> vectors;  // Valid if vectors_changed.
-    uint64_t write_number = 0;         // Of the last write that has touched it.
+    std::vector<NamedVector> vectors;    // Valid if vectors_changed.
+    uint64_t write_number = 0;           // Of the last write that has touched it.
+    uint64_t changing_write_number = 0;  // Of the last write that has changed it.
   };
   // Memory per staged point, including its entry in positions_.
   static constexpr size_t kPointBytes = sizeof(StagedPoint) + 2 * sizeof(PointId);
@@ -125,6 +137,15 @@ class WriteStage {
   Status ApplyAnyOp(LogIndex index, WriteOp op, Result* result);
   Status StageIdSet(LogIndex index, ChangeIdSet* op, Result* result);
   Status StageKeyMarker(LogIndex index, ChangeIdSet* op, Result* result);
+
+  // Applies the writes of a batch of a feed. Stops at the first that is rejected.
+  Status ApplyFeedWrites(LogIndex index, Command command, Result* result);
+  // Records the change that the current write has made to `point`, unless RecordImages will.
+  void RecordChange(LogIndex index, StagedPoint& point);
+  // Records the points that an atomic batch has changed. Rejects it if they are too large.
+  Status RecordImages(LogIndex index, Result* result);
+  // Returns the Change.span of the atomic batch that is being applied.
+  std::optional<HashRange> SpanOfBatch() const;
 
   // Corrects the ids of a step with a filter, which matched at `read_index`, for the earlier steps
   // of its batch. Sets `rejection` if that is impossible.
@@ -234,6 +255,8 @@ class WriteStage {
   uint64_t record_bytes_ = 0;  // Written so far, including records that were written again.
   bool is_atomic_batch_ = false;
   bool is_feed_ = false;
+  const internal::ShardCommand* feed_write_ = nullptr;  // Without its operation.
+  bool records_images_ = false;
   IdScope scope_;
   std::vector<size_t> touched_;  // Positions in `points_`.
   // Copies of the touched points that earlier writes had staged, with their positions.

@@ -3,10 +3,12 @@
 #include <algorithm>
 #include <chrono>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "index/postings/postings.h"
 #include "shard/apply/write_stage.h"
+#include "shard/maintenance/batch_builder.h"
 #include "shard/state/indexer.h"
 #include "shard/state/shard_state.h"
 #include "storage/files.h"
@@ -18,18 +20,19 @@ constexpr std::chrono::milliseconds kCompactionPollPeriod{5};
 
 }  // namespace
 
-Compaction::Compaction(Shard* shard, std::atomic<bool>* cancelled)
-    : shard_(*shard), cancelled_(cancelled) {}
+Compaction::Compaction(Shard* shard, std::atomic<bool>* cancelled, bool is_erasure)
+    : shard_(*shard), cancelled_(cancelled), is_erasure_(is_erasure) {}
 
 Status Compaction::Run(Duration view_wait_max) {
   VECTRON_ASSIGN_OR_RETURN(state_, shard_.Load(Residency::kStoreOpen));
   VECTRON_RETURN_IF_ERROR(Begin());
   Status status = garbage_.empty() ? OkStatus() : shard_.Load(Residency::kLoaded).status();
   if (status.ok() && !garbage_.empty()) status = PurgeIndexes();
+  if (is_erasure_) status.Update(EraseImages());
   // Purge the store even if that failed, because it may free enough disk space for the next try.
   VECTRON_RETURN_IF_ERROR(CheckActive());
   status.Update(state_->database().Flush());
-  if (!garbage_.empty()) status.Update(PurgeStore(view_wait_max));
+  if (!garbage_.empty() || is_erasure_) status.Update(PurgeStore(view_wait_max));
   VECTRON_RETURN_IF_ERROR(CheckActive());
   return state_->RecordIfCorrupt(status);
 }
@@ -43,6 +46,47 @@ Status Compaction::Begin() {
   garbage_ = view->state.garbage;
   store_sequence_ = state_->database().LatestSequence();
   return OkStatus();
+}
+
+Status Compaction::EraseImages() {
+  constexpr size_t kStepBytes = 4 << 20;
+  // A reader that keeps up passes the changes in this time.
+  constexpr std::chrono::seconds kReaderGrace{3};
+  const TimePoint grace_end = runtime().Now() + kReaderGrace;
+  const ReadViewPtr view = state_->view();
+  const internal::ChangeLog& log = view->state.resharding.log();
+  if (log.id() == 0) return OkStatus();
+  std::vector<std::pair<uint64_t, internal::Change>> outdated;
+  size_t bytes = 0;
+  const auto erase = [&]() -> Status {
+    if (outdated.empty()) return OkStatus();
+    VECTRON_RETURN_IF_ERROR(WaitUntil([&] { return runtime().Now() >= grace_end; }));
+    MutexLock lock(state_->apply_mutex);
+    VECTRON_RETURN_IF_ERROR(CheckActive());
+    const ReadViewPtr current = state_->view();
+    WriteStage stage(*current->store, current->state);
+    for (auto& [number, change] : std::exchange(outdated, {})) {
+      if (current->state.resharding.log().id() == log.id())
+        stage.EraseImage(number, std::move(change));
+    }
+    bytes = 0;
+    VECTRON_RETURN_IF_ERROR(state_->Commit(&stage));
+    store_sequence_ = state_->database().LatestSequence();
+    return OkStatus();
+  };
+  const auto visit = [&](uint64_t number, const internal::Change& change) -> StatusOr<bool> {
+    if (!change.has_image()) return true;
+    VECTRON_ASSIGN_OR_RETURN(const auto records, view->store->ReadRecords({&change.point_key(), 1},
+                                                                          view->snapshot.get()));
+    if (records[0].has_value() && IsChangeTo(change, *records[0])) return true;
+    outdated.emplace_back(number, change);
+    bytes += change.ByteSizeLong();
+    if (bytes >= kStepBytes) VECTRON_RETURN_IF_ERROR(erase());
+    return true;
+  };
+  VECTRON_RETURN_IF_ERROR(
+      ForEachChange(*view->store, view->snapshot.get(), log.first_change(), visit));
+  return erase();
 }
 
 Status Compaction::PurgeIndexes() {
@@ -100,7 +144,8 @@ Status Compaction::PurgeStore(Duration view_wait_max) {
     return !database.HasSnapshotBefore(store_sequence_);
   }));
   for (const storage::Family family :
-       {Store::kVectors, Store::kPoints, Store::kIdSets, Store::kNumbers}) {
+       {Store::kVectors, Store::kPoints, Store::kIdSets, Store::kNumbers, Store::kMeta}) {
+    if (family == Store::kMeta ? !is_erasure_ : garbage_.empty()) continue;
     if (family == Store::kVectors && garbage_.vector_count == 0) continue;
     VECTRON_RETURN_IF_ERROR(database.PurgeDeletedValues(family, cancelled_));
   }

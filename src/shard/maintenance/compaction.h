@@ -23,8 +23,9 @@ namespace vectron::shard {
 // Not thread-safe. At most one compaction may run per shard.
 class Compaction {
  public:
-  // Both arguments must outlive this object. Any thread may set `cancelled`.
-  Compaction(Shard* shard, std::atomic<bool>* cancelled);
+  // Both pointers must outlive this object. Any thread may set `cancelled`. If `is_erasure` is set,
+  // garbage in the change log (model/change_feed.h) is removed too, at the cost of slow readers.
+  Compaction(Shard* shard, std::atomic<bool>* cancelled, bool is_erasure = false);
 
   // Takes time proportional to the shard's size. Pinned views keep garbage, so it waits up to
   // `view_wait_max` for their leases to end, and then drops them. Returns:
@@ -40,6 +41,7 @@ class Compaction {
 
  private:
   Status Begin();
+  Status EraseImages();
   Status PurgeIndexes();
   Status Relocate(size_t field_number, std::span<const uint64_t> numbers);
   Status PurgeStore(Duration view_wait_max);
@@ -52,6 +54,7 @@ class Compaction {
   Shard& shard_;
   std::shared_ptr<ShardState> state_;  // Set by Run.
   std::atomic<bool>* const cancelled_;
+  const bool is_erasure_;
   std::vector<std::string> old_index_files_;
   // Captured by Begin.
   LogIndex log_index_;

@@ -203,7 +203,13 @@ Status Applier::StageCommand(const CommittedEntry& entry, Command command,
                            &batch->session_changes, result);
   }
   if (command.handover.has_value()) return stage.ApplyHandover(entry.index, *command.handover);
-  command.fence.has_value() ? stage.RaiseFence(*command.fence) : stage.RecordHashAt(entry.index);
+  if (command.retention.has_value()) {
+    stage.ApplyRetention(entry.index, *command.retention);
+  } else if (command.fence.has_value()) {
+    stage.RaiseFence(*command.fence, command.is_read_only);
+  } else {
+    stage.RecordHashAt(entry.index);
+  }
   return OkStatus();
 }
 
@@ -230,6 +236,9 @@ Status Applier::StageWrite(const CommittedEntry& entry, Command command, WriteOu
                       ? OkStatus()
                       : CheckRangeVersion(shard_id_, store.descriptor(), header.range_version);
   if (atomic != nullptr) routed.Update(CheckBatchFits(*atomic, shard_range));
+  // Gateways refuse the writes to a mirror. One that gets here has met a change of role.
+  if (stage->state().resharding.is_read_only())
+    routed = RecoveringError("the shard is read-only while the cluster changes its role");
   if (!stage->state().fence.Admits(header.catalog)) routed = FencedError();
   if (stage->state().resharding.handover().is_sealed()) routed = SealedError();
   if (stage->state().resharding.is_filling()) routed = RecoveringError("the shard is filling");

@@ -337,6 +337,16 @@ Status IdSetReader::ForEachSet(
   return it->status();
 }
 
+StatusOr<std::optional<std::string>> IdSetReader::FindNameFrom(std::string_view from,
+                                                               std::string_view tenant) const {
+  const auto it = database_.NewIterator(
+      kFamily, KeysWithPrefix(NameKey(QualifyName(tenant, "")), snapshot_, NameKey(from)));
+  it->SeekToFirst();
+  if (it->Valid()) return std::optional<std::string>(it->key().substr(1));
+  VECTRON_RETURN_IF_ERROR(it->status());
+  return std::optional<std::string>();
+}
+
 StatusOr<int64_t> IdSetReader::SizeBytes(std::string_view name, const IdSetInfo& set,
                                          UsageRule rule) const {
   VECTRON_ASSIGN_OR_RETURN(const int64_t id_bytes, ReadIdBytes(*this, set, rule));

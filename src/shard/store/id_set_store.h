@@ -61,6 +61,9 @@ class IdSetReader final : public IdSetLookup {
   Status ForEachSet(
       const std::function<Status(const std::string& name, const IdSetInfo& set)>& visit,
       std::string_view tenant = {}) const;
+  // Returns the first such name that is not before `from`.
+  StatusOr<std::optional<std::string>> FindNameFrom(std::string_view from,
+                                                    std::string_view tenant) const;
   // Returns the size that the set counts for in its tenant's usage. kExact reads all its ids.
   StatusOr<int64_t> SizeBytes(std::string_view name, const IdSetInfo& set, UsageRule rule) const;
   // Adds the contribution of all sets to `hash`.

@@ -319,8 +319,8 @@ std::string Store::ChangeKey(uint64_t number) {
   return fmt::format("{}{:016x}", kChangePrefix, number);
 }
 
-void Store::DeleteChanges(storage::WriteBatch* batch) {
-  batch->DeleteRange(kMeta, ChangeKey(0), ChangeKey(UINT64_MAX));
+void Store::DeleteChanges(storage::WriteBatch* batch, uint64_t end) {
+  batch->DeleteRange(kMeta, ChangeKey(0), ChangeKey(end));
 }
 
 LogIndex Store::DurableAppliedIndex() const {

@@ -139,7 +139,7 @@ class Store {
 
   // The changes that ChangeRecorder writes, in the meta column family.
   static std::string ChangeKey(uint64_t number);
-  static void DeleteChanges(storage::WriteBatch* batch);
+  static void DeleteChanges(storage::WriteBatch* batch, uint64_t end = UINT64_MAX);
 
   // Returns the applied index that would survive a crash now.
   LogIndex DurableAppliedIndex() const;

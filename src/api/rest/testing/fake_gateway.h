@@ -55,6 +55,10 @@ class FakeGateway final : public gateway::Gateway {
              Callback<gateway::EmbedResult> done) override {
     done(InvalidArgument("the fake has no embedding models"));
   }
+  void ReadChanges(std::string, internal::FeedRead, gateway::RequestOptions,
+                   Callback<gateway::ChangesResult> done) override {
+    done(MakeError(Reason::kUnsupported, "the fake has no change log"));
+  }
   void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
   void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override;
