@@ -1,6 +1,7 @@
 """Simulated nodes with a supervisor, and the ways to talk to them."""
 
 import collections
+import copy
 import json
 import re
 import signal
@@ -13,6 +14,7 @@ HTTP_PORT, GRPC_PORT, INTERNAL_PORT = 6333, 6334, 6335
 REQUEST_TIMEOUT_S = 4
 JOB_TIMEOUT_S = 60  # of a backup or a restore
 RESTART_DELAY = SECOND
+COMMAND_TIME_MAX = 200 * SECOND
 OLD_RELEASE_FLAG = "--cluster-version-max=1"
 DATA_DIR_FLAG = "--data-dir=/proc/self/cwd/data"  # The path is the same in every run.
 OFFLINE_MEMORY_BYTES = 1 << 30
@@ -141,6 +143,16 @@ class Cluster:
         for node in self.nodes:
             node.arguments = [self._peers_flag, *[OLD_RELEASE_FLAG] * (not self.starts_upgraded)]
 
+    def make_sibling(self, name, node_count):
+        """Returns another cluster on the same network, whose nodes' names start with `name`."""
+        sibling = copy.copy(self)
+        sibling.nodes = [Node(sibling, f"{name}-{i + 1}") for i in range(node_count)]
+        peers = ",".join(f"{node.ip}:{INTERNAL_PORT}" for node in sibling.nodes)
+        sibling._peers_flag = f"--peers={peers}"
+        for node in sibling.nodes:
+            node.arguments = [sibling._peers_flag]
+        return sibling
+
     def add_node(self):
         node = Node(self, f"node-{len(self.nodes) + 1}")
         node.arguments = [self._peers_flag]
@@ -193,19 +205,22 @@ class Cluster:
 
     def admin(self, *arguments, timeout_s=REQUEST_TIMEOUT_S, node=None):
         """Runs `vectron admin` on an operator's machine. Returns its exit code and output."""
+        return self.command("admin", *arguments, f"--timeout={timeout_s}", node=node)[:2]
+
+    def command(self, *arguments, node=None):
+        """Runs `vectron` against a node. Returns its exit code, its output and its directory."""
         if not self._idle_operators:
             name = f"admin-{len(self.network.machines)}"
             self._idle_operators.append(
                 Machine(self.network, name, self.directory, self.environment)
             )
         operator, codes = self._idle_operators.pop(), []
-        server = f"--server={(node or self.any_node()).ip}:{GRPC_PORT}"
-        arguments = ["admin", *map(str, arguments), server]
+        arguments = [*map(str, arguments), f"--server={(node or self.any_node()).ip}:{GRPC_PORT}"]
         self.world.log(operator.name, " ".join(["vectron", *arguments]))
-        operator.start([self.binary, *arguments, f"--timeout={timeout_s}"], codes.append)
-        log = operator.process.log
-        self.world.wait_until(f"`vectron admin {arguments[1]}` to exit", lambda: codes)
+        operator.start([self.binary, *arguments], codes.append)
+        log, name = operator.process.log, f"`vectron {arguments[0]} {arguments[1]}`"
+        self.world.wait_until(f"{name} to exit", lambda: codes, timeout=COMMAND_TIME_MAX)
         self._idle_operators.append(operator)
         if codes[0] < 0:
-            raise Failure(f"`vectron admin {arguments[1]}` died of signal {-codes[0]}")
-        return codes[0], log.text
+            raise Failure(f"{name} died of signal {-codes[0]}")
+        return codes[0], log.text, operator.directory

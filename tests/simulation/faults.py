@@ -252,7 +252,7 @@ class Faults:
 
     def _some_nodes(self):
         nodes = self._cluster.nodes
-        return self._rng.sample(nodes, self._rng.choice([1, 1, 2, len(nodes)]))
+        return self._rng.sample(nodes, min(len(nodes), self._rng.choice([1, 1, 2, len(nodes)])))
 
     def _duration(self):
         return int(self._rng.choice([0.05, 0.5, 2, 5]) * (0.5 + self._rng.random()) * SECOND)

@@ -123,7 +123,7 @@ BUGS = {
     ],
     "drop_sessions_of_source": [unless_bug("shard/maintenance/feed_reader.cc", "!within.empty()")],
     "omit_deletes_from_feed": [
-        unless_bug("shard/maintenance/feed_reader.cc", "!delete_.ids.empty()")
+        Edit("shard/maintenance/batch_builder.cc", "  delete_.ids.push_back(", "if (!BUG) OLD"),
     ],
     "omit_id_sets_from_feed": [
         Edit("shard/apply/change_feed.cc", "    RecordIdSet(index, {name,", "if (!BUG) OLD"),
@@ -214,6 +214,42 @@ BUGS = {
     "search_with_other_model": [
         Edit("worker/request_handler.cc", "!route.derived_fields_hash.has_value()", "BUG || OLD"),
     ],
+    "record_batch_without_images": [
+        unless_bug("shard/apply/write_stage.cc", "changes_.has_log()"),
+    ],
+    "split_without_change_log": [
+        Edit("shard/apply/write_stage.cc", "feed_write_->change_index()", "BUG ? 0 : OLD"),
+    ],
+    "inherit_only_effective_deletions": [
+        unless_bug(
+            "shard/apply/write_stage.cc", "!record.exists && state_.resharding.is_filling()"
+        ),
+    ],
+    "trim_without_expiring_cursors": [
+        Edit(
+            "shard/maintenance/change_log_reader.cc",
+            "const bool is_own = position.log_id() == log_.id();",
+            """OLD
+            if (BUG && (!is_own ? log_.ancestors().empty() : position.change() < log_.first_change())) {
+              *positions_.Add() = EndOfLog(state_, RangeOf(position))[0];
+              continue;
+            }""",
+        ),
+    ],
+    "switch_before_draining": [
+        Edit(
+            "standby/follower.cc",
+            "CompleteAt(plan, /*is_exact=*/true).has_value()) {",
+            "CompleteAt(plan, !BUG).has_value()) {",
+        ),
+    ],
+    "report_lag_of_catalog_only": [
+        Edit(
+            "standby/follower.cc",
+            "complete_at = std::min(complete_at, completion->requested_at);",
+            "if (!BUG) OLD",
+        ),
+    ],
     "expire_rewritten_point": [
         Edit("worker/expirer.cc", "read_index.value()}", "BUG ? 0 : OLD"),
     ],
@@ -278,7 +314,10 @@ def main():
     parser.add_argument("bugs", nargs="*", metavar="BUG", help=", ".join(BUGS))
     parser.add_argument("--seeds", type=runner.parse_seeds, default="1-500")
     parser.add_argument("--jobs", type=int, default=1)
+    parser.add_argument("--only", choices=runner.SCENARIOS, help="skip the seeds of other kinds")
     args = parser.parse_args()
+    if args.only:
+        args.seeds = runner.seeds_of(args.only, args.seeds)
     if unknown := set(args.bugs) - set(BUGS):
         parser.error(f"unknown bugs: {', '.join(unknown)}")
     names = args.bugs or BUGS

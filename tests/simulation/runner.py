@@ -15,7 +15,7 @@ import tempfile
 import time
 import traceback
 
-from simulation import clocks, copies, derived, memory, recovery, scenario
+from simulation import clocks, copies, derived, memory, recovery, scenario, standby
 from simulation.cluster import Cluster
 from simulation.world import SECOND, Failure, World
 
@@ -29,6 +29,7 @@ SCENARIOS = {
     "clocks": (0, clocks),
     "ivf": (2, None),
     "recovery": (4, recovery),
+    "standby": (5, standby),
     "memory": (6, None),
     "derived": (7, derived),
 }
@@ -56,7 +57,7 @@ def coverage_marks():
     """Returns the names of the server's coverage marks (src/base/coverage_mark.h), and ours."""
     texts = (path.read_text() for path in SOURCE.rglob("*") if path.suffix in (".cc", ".h"))
     names = {name for text in texts for name in re.findall(r'CoverageMark\("(\w+)"', text)}
-    return sorted({*names, *memory.MARKS, *copies.MARKS})
+    return sorted({*names, *memory.MARKS, *copies.MARKS, *standby.MARKS})
 
 
 def run_seeds(build, seeds, job_count, traces, planted_bug=""):
