@@ -18,10 +18,14 @@ def target_of(location, key_file, is_local):
     target = os.fsdecode(location)
     if is_local and "://" not in target:
         target = _absolute(target)
+        if "?" in target:
+            raise ValueError(f"a backup directory's path cannot contain '?': {target}")
     if key_file is None:
         return target
     if not is_local:
         raise ValueError("only `vectron.open` takes key_file: a server's target has its own key")
+    if "&" in _absolute(key_file):
+        raise ValueError(f"a key file's path cannot contain '&': {_absolute(key_file)}")
     return f"{target}{'&' if '?' in target else '?'}key_file={_absolute(key_file)}"
 
 

@@ -7,6 +7,17 @@
 #include "model/write_codec.h"
 
 namespace vectron::gateway {
+namespace {
+
+void Append(internal::FeedPage part, internal::FeedPage* page) {
+  if (!part.has_caught_up()) page->set_has_caught_up(false);
+  if (part.has_divided_batches()) page->set_has_divided_batches(true);
+  if (part.lacks_divided_parts()) page->set_lacks_divided_parts(true);
+  for (internal::FeedBatch& batch : *part.mutable_batches())
+    *page->add_batches() = std::move(batch);
+}
+
+}  // namespace
 
 ChangesOperation::ChangesOperation(std::string collection, internal::FeedRead read,
                                    RequestOptions options, Callback<ChangesResult> reply)
@@ -35,7 +46,9 @@ void ChangesOperation::Begin(Core& core, const CollectionView& collection) {
   constexpr size_t kPageBytes = 4 << 20;
   constexpr size_t kShardBytesMin = 16 << 10;
   const size_t part_count = Split({}, ShardsOfTenants(*collection.info, options.tenants)).size();
-  const size_t page_bytes = std::min(kPageBytes, core.limits().response_bytes_max / 8);
+  const size_t page_bytes = std::min({read_.bytes_max() != 0 ? read_.bytes_max() : kPageBytes,
+                                      kPageBytes, core.limits().response_bytes_max / 8});
+  read_.set_defers_large_batch(part_count > 1);
   read_.set_bytes_max(
       TestValueOr(&TestConfig::feed_page_bytes, std::max(kShardBytesMin, page_bytes / part_count)));
   read_.mutable_retention()->set_log_id(core.options().runtime->NewSeed());
@@ -64,21 +77,34 @@ void ChangesOperation::Send(cluster::WorkerApi& worker, const Part<ChangesOperat
       std::move(done));
 }
 
-void ChangesOperation::Finish(Core&, const std::vector<Part<ChangesOperation>*>& parts) {
+void ChangesOperation::Finish(Core& core, const std::vector<Part<ChangesOperation>*>& parts) {
   if (const auto* failed = FirstFailure(parts)) return reply_(failed->outcome.status());
   const CollectionView& view = parts.front()->collection();
   ChangesResult result{{}, view->config};
   result.page.set_collection_id(view->id.value());
   result.page.set_has_caught_up(true);
+  std::vector<HashRange> deferred;
   for (Part<ChangesOperation>* part : parts) {
-    internal::FeedPage& page = part->outcome->page;
-    if (!page.has_caught_up()) result.page.set_has_caught_up(false);
-    if (page.has_divided_batches()) result.page.set_has_divided_batches(true);
-    if (page.lacks_divided_parts()) result.page.set_lacks_divided_parts(true);
-    for (internal::FeedBatch& batch : *page.mutable_batches())
-      *result.page.add_batches() = std::move(batch);
+    if (part->outcome->page.has_deferred_batch())
+      deferred.push_back(range().Intersection(part->shard().range));
+    Append(std::move(part->outcome->page), &result.page);
   }
-  reply_(std::move(result));
+  if (deferred.empty() || is_second_read_) return reply_(std::move(result));
+
+  // One shard may send its large batch. Each gets its turn, because the choice is random.
+  internal::FeedRead read = read_;
+  ToProto(deferred[core.options().runtime->NewSeed() % deferred.size()], read.mutable_range());
+  read.set_collection_id(result.page.collection_id());
+  Advance(result.page, read.mutable_positions());
+  ChangesOperation second(collection, std::move(read), options,
+                          [result = std::move(result),
+                           reply = std::move(reply_)](StatusOr<ChangesResult> more) mutable {
+                            if (!more.ok()) return reply(more.status());
+                            Append(std::move(more->page), &result.page);
+                            reply(std::move(result));
+                          });
+  second.is_second_read_ = true;
+  RunOperation(&core, std::move(second));
 }
 
 }  // namespace vectron::gateway

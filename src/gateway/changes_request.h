@@ -35,6 +35,7 @@ class ChangesOperation : public BroadcastRead {
   HashRange range() const;
 
   internal::FeedRead read_;
+  bool is_second_read_ = false;  // It reads a batch that the first has deferred.
   Callback<ChangesResult> reply_;
 };
 

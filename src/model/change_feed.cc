@@ -13,6 +13,8 @@
 namespace vectron {
 namespace {
 
+constexpr std::string_view kLostWritesCause = "the shard has lost writes in a recovery";
+
 using internal::FeedPosition;
 
 bool AreEqualButForRange(const FeedPosition& a, const FeedPosition& b) {
@@ -93,6 +95,13 @@ void Advance(const internal::FeedPage& page, FeedPositions* positions) {
 Status CursorExpiredError(std::string_view cause) {
   return MakeError(Reason::kCursorExpired,
                    fmt::format("the cursor has expired, because {}; start with a new copy", cause));
+}
+
+Status LostWritesError() { return CursorExpiredError(kLostWritesCause); }
+
+bool IsLostWritesError(const Status& error) {
+  return ReasonOf(error) == Reason::kCursorExpired &&
+         std::string(error.message()).find(kLostWritesCause) != std::string::npos;
 }
 
 }  // namespace vectron

@@ -54,5 +54,8 @@ bool Covers(const FeedPositions& positions, const HashRange& range);
 void Advance(const internal::FeedPage& page, FeedPositions* positions);
 
 Status CursorExpiredError(std::string_view cause);
+// The CURSOR_EXPIRED of a reader that has changes which the shard no longer has.
+Status LostWritesError();
+bool IsLostWritesError(const Status& error);
 
 }  // namespace vectron

@@ -578,10 +578,13 @@ void Node::Serve() {
       .change_log_bytes = config_.change_log_bytes,
       .key_staleness_max = std::chrono::seconds(config_.key_staleness_seconds_max),
   });
+  size_t page_bytes = standby::StandbyService::Environment().page_bytes;
+  memory_.ClampToFraction(&page_bytes, 512);
   standby_->Start({
       .runtime = runtime_,
       .cluster_id = identity_.cluster_id,
       .node = identity_.node,
+      .page_bytes = page_bytes,
       .placement = network_->placement(),
       .gateway = gateway_.get(),
       .find_worker = std::bind_front(&Node::FindWorker, this),

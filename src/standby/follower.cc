@@ -45,7 +45,12 @@ Task<> Follower::Run(cluster::ClusterMapPtr map) {
 }
 
 Task<bool> Follower::Step() {
-  VECTRON_CO_RETURN_IF_ERROR(co_await ReadRemoteCatalog());
+  const Status read = co_await ReadRemoteCatalog();
+  if (standby().stage() == Standby::DEMOTED) {
+    VECTRON_CO_ASSIGN_OR_RETURN(const bool is_cancelled, co_await CancelSwitchIfOverdue());
+    if (is_cancelled) co_return true;
+  }
+  VECTRON_CO_RETURN_IF_ERROR(read);
   if (standby().stage() == Standby::DEMOTED) co_return co_await HandOver();
   co_return co_await Follow();
 }
@@ -97,6 +102,10 @@ Task<bool> Follower::Follow() {
     co_return co_await Commit(std::move(promotion));
   }
   const Status shard_error = CollectResults();
+  if (results_.has_lost_writes || catalog_.map_version < standby().remote_map_version() ||
+      standby().is_ahead()) {
+    co_return co_await StayAhead();
+  }
   MirrorPlan plan = PlanMirrors(*map_, catalog_, results_);
   AssignFeeds(plan, internal::FeedRead::NOWHERE);
   if (plan.has_change() || plan.creation.has_value()) co_return co_await Carry(std::move(plan));
@@ -117,6 +126,31 @@ Task<bool> Follower::Follow() {
   VECTRON_CO_RETURN_IF_ERROR(plan.conflict);
   VECTRON_CO_RETURN_IF_ERROR(shard_error);
   co_return false;
+}
+
+Task<bool> Follower::StayAhead() {
+  AssignFeeds(MirrorPlan(), internal::FeedRead::NOWHERE);
+  if (!standby().is_ahead()) {
+    cluster::ChangeStandby change{map_->standby};
+    change.standby.message.set_is_ahead(true);
+    co_return co_await Commit(std::move(change));
+  }
+  co_return InvalidArgument(
+      "the primary has gone back to an earlier state, and lacks data that this cluster has; either "
+      "promote this cluster, or discard its data with `vectron standby follow --replace`");
+}
+
+Task<bool> Follower::CancelSwitchIfOverdue() {
+  if (std::exchange(switch_id_, standby().switch_id()) != standby().switch_id())
+    switch_seen_at_ = context_.Now();
+  // If the standby was promoted by hand, this cluster must not take writes again.
+  const bool is_promoted =
+      catalog_.map_version != 0 && catalog_.standby.stage() == Standby::PRIMARY;
+  if (is_promoted ||
+      context_.Now() - switch_seen_at_ < std::chrono::milliseconds(standby().switch_timeout_ms()))
+    co_return false;
+  VECTRON_LOG_WARN("standby: cancelling the switch, which has not ended in time");
+  co_return co_await Commit(PlanCancellation(*map_));
 }
 
 Task<bool> Follower::HandOver() {
@@ -145,6 +179,8 @@ Task<bool> Follower::Carry(MirrorPlan plan) {
     if (!plan.change.drop.empty() && !IsStagingName(plan.change.drop))
       VECTRON_LOG_INFO("standby: dropping or replacing collection '{}'", plan.change.drop);
     plan.change.standby = map_->standby;
+    for (const std::string& name : plan.new_names)
+      plan.change.standby.message.add_collections(name);
     co_return co_await Commit(std::move(plan.change));
   }
   const std::string name =
@@ -160,6 +196,9 @@ Task<bool> Follower::Carry(MirrorPlan plan) {
 }
 
 Task<bool> Follower::Commit(cluster::ChangeStandby change) {
+  if (Standby& next = change.standby.message;
+      change.standby.is_standby() && next.remote_id() == catalog_.cluster_id)
+    next.set_remote_map_version(std::max(next.remote_map_version(), catalog_.map_version));
   const StatusOr<uint64_t> version = co_await context_.Commit(map_, std::move(change));
   may_have_newer_map_ = true;
   if (ReasonOf(version.status()) != Reason::kConditionFailed)
@@ -235,6 +274,7 @@ Status Follower::CollectResults() {
       const Status& error = found->second->error();
       if (ReasonOf(error) == Reason::kCursorExpired && !std::exchange(has_expired, true))
         VECTRON_LOG_WARN("standby: collection '{}': {}", name, std::string(error.message()));
+      results.has_lost_writes |= !IsStagingName(name) && IsLostWritesError(error);
       first_error.Update(Annotate(error, fmt::format("shard {}", shard.id.value())));
     }
     if (has_caught_up) results.caught_up.insert(info.id);

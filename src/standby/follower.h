@@ -35,6 +35,9 @@ class Follower {
   Task<bool> Step();
   Task<> ReadRemoteCatalog();
   Task<bool> Follow();
+  // Stops following a primary that has lost data.
+  Task<bool> StayAhead();
+  Task<bool> CancelSwitchIfOverdue();
   Task<bool> HandOver();
   Task<bool> Carry(MirrorPlan plan);
   Task<bool> Commit(cluster::ChangeStandby change);
@@ -64,6 +67,8 @@ class Follower {
   std::optional<TimePoint> complete_at_;  // Absent if it has not advanced since it was recorded.
   TimePoint recorded_complete_at_;
   TimePoint next_record_;
+  uint64_t switch_id_ = 0;
+  TimePoint switch_seen_at_;
 };
 
 }  // namespace vectron::standby

@@ -137,9 +137,10 @@ class Planner {
 
   void Classify(const CollectionInfo& source) {
     const Copies& copies = copies_.at(source.id.value());
-    const bool is_known =
-        copies.serving != nullptr || copies.staging != nullptr || copies.dropped != nullptr;
-    if (!is_known && !IsListed(standby_, source)) return;
+    if (!IsListed(standby_, source)) {
+      if (copies.serving == nullptr && copies.staging == nullptr) return;
+      plan_.new_names.push_back(source.config.name);
+    }
     const auto can_continue = [&](const CollectionInfo* copy) {
       return copy != nullptr && !results_.expired.contains(copy->id) &&
              CanTakeFieldsOf(*copy, source);
@@ -148,7 +149,7 @@ class Planner {
       return updates_.push_back({{copies.serving, &source}, true});
     plan_.copying.push_back(source.config.name);
     const CollectionInfo* const holder = FindHolder(source.config.name);
-    if (holder != nullptr && !holder->is_mirror() && !IsReplaceable(*holder))
+    if (holder != nullptr && !holder->is_mirror())
       return ReportConflict(source.config.name, *holder);
     if (copies.staging == nullptr && copies.serving == nullptr && holder == nullptr &&
         can_continue(copies.dropped)) {
@@ -157,15 +158,24 @@ class Planner {
     awaited_.push_back(&source);
     if (can_continue(copies.staging)) return updates_.push_back({{copies.staging, &source}, false});
     if (copies.staging != nullptr) return drops_.push_back(copies.staging);
-    if (!plan_.creation.has_value()) plan_.creation = SettingsOfNewCopy(source);
+    if (!plan_.creation.has_value())
+      plan_.creation =
+          SettingsOfNewCopy(source, copies.serving != nullptr ? copies.serving : holder);
   }
 
   // It starts with the source's hash ranges, so that a batch that is atomic there is atomic here.
-  cluster::CollectionSettings SettingsOfNewCopy(const CollectionInfo& source) const {
+  // It has as many replicas as the collection that it replaces, which may be null.
+  cluster::CollectionSettings SettingsOfNewCopy(const CollectionInfo& source,
+                                                const CollectionInfo* replaced) const {
     cluster::CollectionSettings settings{source.config, AttributesOf(source)};
     settings.config.replication_factor = 0;
     settings.config.is_replication_provisional = false;
     settings.config.read_replicas = {};
+    if (replaced != nullptr) {
+      if (!replaced->config.is_replication_provisional)
+        settings.config.replication_factor = replaced->config.replication_factor;
+      settings.config.read_replicas = replaced->config.read_replicas;
+    }
     for (const cluster::ShardInfo& shard : source.shards)
       settings.initial_ranges.push_back(shard.range);
     return settings;
@@ -173,7 +183,10 @@ class Planner {
 
   cluster::CollectionAttributes AttributesOf(const CollectionInfo& source) const {
     cluster::CollectionAttributes attributes = source.attributes;
+    // What the backfill has found explains the missing vectors. Its lease is the primary's.
     attributes.policies.clear_backfill();
+    for (const auto& [name, found] : source.attributes.policies.backfill().fields())
+      (*attributes.policies.mutable_backfill()->mutable_fields())[name] = found;
     *attributes.policies.mutable_origin() = MakeOrigin(primary_, source);
     return attributes;
   }
@@ -192,13 +205,6 @@ class Planner {
     for (const CollectionInfo* mirror : unused_) {
       if (ShareName(*mirror, source)) drops_.push_back(mirror);
     }
-    for (const auto& [name, info] : map_.collections) {
-      if (IsReplaceable(info) && ShareName(info, source)) drops_.push_back(&info);
-    }
-  }
-
-  bool IsReplaceable(const CollectionInfo& info) const {
-    return !info.is_mirror() && Has(standby_.replaceable(), info.id.value());
   }
 
   const CollectionInfo* FindHolder(const std::string& name) const {
@@ -228,7 +234,7 @@ class Planner {
   void ReportConflict(const std::string& name, const CollectionInfo& holder) {
     plan_.conflict.Update(MakeError(
         Reason::kCollectionExists,
-        holder.is_mirror() || IsReplaceable(holder)
+        holder.is_mirror()
             ? fmt::format("the name '{}' is taken until '{}' is replaced", name, holder.config.name)
             : fmt::format("the primary uses the name '{}', which belongs to this cluster's own "
                           "collection '{}'; rename or drop that collection",
@@ -331,20 +337,49 @@ cluster::ChangeStandby PlanPromotion(const cluster::ClusterMap& map) {
   return change;
 }
 
-std::vector<const CollectionInfo*> FindConflicts(const cluster::ClusterMap& map,
-                                                 const Standby& standby,
-                                                 const RemoteCatalog& primary) {
-  std::vector<const CollectionInfo*> conflicts;
+cluster::ChangeStandby PlanCancellation(const cluster::ClusterMap& map) {
+  cluster::ChangeStandby change = PlanPromotion(map);
+  change.standby = {};
+  return change;
+}
+
+Status PlanFollowing(const cluster::ClusterMap& map, const RemoteCatalog& primary, bool replaces,
+                     cluster::ChangeStandby* change) {
+  const bool discards_mirrors = replaces && change->standby.message.is_ahead();
+  if (discards_mirrors) {
+    change->standby.message.clear_is_ahead();
+    change->standby.message.clear_remote_map_version();
+    change->standby.message.clear_complete_at_ms();
+  }
   for (const auto& entry : map.collections) {
-    const auto collides = [&](const CollectionInfo& source) {
-      return IsListed(standby, source) && ShareName(entry.second, source);
-    };
-    if (!entry.second.is_mirror() &&
-        std::any_of(primary.collections.begin(), primary.collections.end(), collides)) {
-      conflicts.push_back(&entry.second);
+    const CollectionInfo& own = entry.second;
+    if (discards_mirrors && own.is_mirror()) {
+      model::Origin& origin =
+          *change->collections.emplace_back(own).attributes.policies.mutable_origin();
+      origin.clear_cluster_id();
+      continue;
+    }
+    for (const CollectionInfo& source : primary.collections) {
+      const bool is_listed = IsListed(change->standby.message, source);
+      const bool is_released = own.is_mirror() && !is_listed &&
+                               OriginOf(own).cluster_id() == primary.cluster_id &&
+                               OriginOf(own).collection_id() == source.id.value();
+      const bool is_in_the_way = !own.is_mirror() && is_listed && ShareName(own, source);
+      if (!is_released && !is_in_the_way) continue;
+      if (is_in_the_way && !replaces) {
+        return InvalidArgument(fmt::format(
+            "this cluster has its own collection '{}', and the primary uses its name or an alias "
+            "of it. If this cluster is a former primary, `vectron standby export` saves the writes "
+            "that only it has. Then follow with --replace",
+            own.config.name));
+      }
+      model::Policies& policies = change->collections.emplace_back(own).attributes.policies;
+      policies.clear_origin();
+      if (is_in_the_way) policies.mutable_origin()->set_is_followed(true);
+      break;
     }
   }
-  return conflicts;
+  return OkStatus();
 }
 
 }  // namespace vectron::standby

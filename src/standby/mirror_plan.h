@@ -38,12 +38,16 @@ struct MirrorPlan {
   // The next steps, if there are any. The caller sets `change.standby`, and the name of `creation`.
   cluster::ChangeStandby change;
   std::optional<cluster::CollectionSettings> creation;
+  // The names that listed collections have got by a rename. They join the list.
+  std::vector<std::string> new_names;
 
   std::vector<MirrorFeed> feeds;
   std::vector<std::string> copying;  // The remote collections whose mirrors are not ready.
   Status conflict;                   // A name that the standby cannot give to a mirror.
 
-  bool has_change() const { return !change.drop.empty() || !change.collections.empty(); }
+  bool has_change() const {
+    return !change.drop.empty() || !change.collections.empty() || !new_names.empty();
+  }
   // Whether the standby has all the metadata, so that it lacks only what `feeds` will bring.
   bool is_complete() const { return !has_change() && copying.empty() && conflict.ok(); }
 };
@@ -52,6 +56,7 @@ struct MirrorPlan {
 struct FeedResults {
   std::set<CollectionId> caught_up;  // All shards have done so at some time.
   std::set<CollectionId> expired;
+  bool has_lost_writes = false;  // The primary lacks writes that a serving mirror has.
 };
 
 MirrorPlan PlanMirrors(const cluster::ClusterMap& map, const RemoteCatalog& primary,
@@ -65,10 +70,14 @@ MirrorPlan PlanDemotion(const cluster::ClusterMap& map, const std::string& clust
 // Returns the change that makes the cluster a primary, and its mirrors ordinary collections.
 cluster::ChangeStandby PlanPromotion(const cluster::ClusterMap& map);
 
-// Returns the collections that are not mirrors, and have a name or an alias that one of the
-// followed collections of `primary` has.
-std::vector<const cluster::CollectionInfo*> FindConflicts(const cluster::ClusterMap& map,
-                                                          const Standby& standby,
-                                                          const RemoteCatalog& primary);
+// Returns the change that makes a demoted cluster the primary again.
+cluster::ChangeStandby PlanCancellation(const cluster::ClusterMap& map);
+
+// Adds to `change` what its list of collections requires. A mirror that is no longer listed becomes
+// an ordinary collection. An ordinary one that has a name or an alias of a listed collection is an
+// error, unless `replaces` is set. It then becomes a mirror without a source, which serves reads
+// until its successor is ready. So do all mirrors of a standby that is ahead of its primary.
+Status PlanFollowing(const cluster::ClusterMap& map, const RemoteCatalog& primary, bool replaces,
+                     cluster::ChangeStandby* change);
 
 }  // namespace vectron::standby

@@ -71,23 +71,13 @@ StatusOr<Change> PlanFollow(const cluster::ClusterMap& map, const Request::Follo
   *after.mutable_collections() = follow.collections();
   after.set_remote_id(primary.cluster_id);
   after.clear_error();
-  for (const cluster::CollectionInfo* conflict : FindConflicts(map, after, primary)) {
-    const auto& allowed = after.replaceable();
-    if (std::find(allowed.begin(), allowed.end(), conflict->id.value()) != allowed.end()) continue;
-    if (!follow.replaces()) {
-      return InvalidArgument(fmt::format(
-          "this cluster has its own collection '{}', and the primary uses its name or an alias of "
-          "it. If this cluster is a former primary, `vectron standby export` saves the writes that "
-          "only it has. Then follow with --replace",
-          conflict->config.name));
-    }
-    after.add_replaceable(conflict->id.value());
-  }
+  VECTRON_RETURN_IF_ERROR(PlanFollowing(map, primary, follow.replaces(), &change));
   return Change(std::move(change));
 }
 
 StatusOr<Change> PlanSwitch(const Context& context, const cluster::ClusterMap& map,
-                            const Remote& remote, const Peer& successor) {
+                            const Request& request, const Peer& successor) {
+  const Remote& remote = request.switch_to();
   // Writes wait until the successor has caught up.
   constexpr double kLagSecondsMax = 30;
   const Standby& before = map.standby.message;
@@ -100,7 +90,7 @@ StatusOr<Change> PlanSwitch(const Context& context, const cluster::ClusterMap& m
   }
   if (other.stage() == Standby::PRIMARY || other.remote_id() != context.cluster_id)
     return InvalidArgument(fmt::format("{} is not a standby of this cluster", remote.address()));
-  if (successor.lag_seconds.value_or(kLagSecondsMax) >= kLagSecondsMax) {
+  if (other.is_ahead() || successor.lag_seconds.value_or(kLagSecondsMax) >= kLagSecondsMax) {
     return InvalidArgument(fmt::format(
         "the standby has not caught up, so writes would pause for long; see `vectron standby "
         "status --server {}`",
@@ -110,6 +100,7 @@ StatusOr<Change> PlanSwitch(const Context& context, const cluster::ClusterMap& m
   Standby& after = change.standby.message;
   after.set_stage(Standby::DEMOTED);
   after.set_switch_id(context.runtime->NewSeed() | 1);
+  after.set_switch_timeout_ms(request.switch_timeout_ms());
   *after.mutable_remote() = remote;
   after.set_remote_id(successor.catalog.cluster_id);
   *after.mutable_collections() = other.collections();
@@ -128,14 +119,6 @@ StatusOr<Change> PlanEmergencyPromotion(const cluster::ClusterMap& map,
   return Change(PlanPromotion(map));
 }
 
-StatusOr<Change> PlanCancellation(const cluster::ClusterMap& map, uint64_t switch_id) {
-  const Standby& before = map.standby.message;
-  if (before.stage() != Standby::DEMOTED || before.switch_id() != switch_id) return Change();
-  cluster::ChangeStandby change = PlanPromotion(map);
-  change.standby = {};
-  return Change(std::move(change));
-}
-
 StatusOr<Change> Plan(const Context& context, const cluster::ClusterMap& map,
                       const Request& request, const Peer& other) {
   switch (request.change_case()) {
@@ -144,9 +127,12 @@ StatusOr<Change> Plan(const Context& context, const cluster::ClusterMap& map,
     case Request::kPromote:
       return PlanEmergencyPromotion(map, request.promote());
     case Request::kSwitchTo:
-      return PlanSwitch(context, map, request.switch_to(), other);
+      return PlanSwitch(context, map, request, other);
     case Request::kCancelSwitch:
-      return PlanCancellation(map, request.cancel_switch());
+      return map.standby.message.stage() == Standby::DEMOTED &&
+                     map.standby.message.switch_id() == request.cancel_switch()
+                 ? Change(PlanCancellation(map))
+                 : Change();
     case Request::CHANGE_NOT_SET:
       break;
   }

@@ -154,6 +154,7 @@ Task<Duration> ShardFollower::Step(Assignment assignment) {
   internal::FeedRead& read = *assignment.request.mutable_feed();
   ToProto(assignment.shard.range, read.mutable_range());
   *read.mutable_positions() = *positions_;
+  read.set_bytes_max(context_.page_bytes);
   // Nobody sees the collection before its copy is complete.
   const bool is_visible = read.start() != internal::FeedRead::COPY;
   if (is_visible) *read.mutable_atomic_range() = read.range();
@@ -166,8 +167,17 @@ Task<Duration> ShardFollower::Step(Assignment assignment) {
   VECTRON_CO_RETURN_IF_ERROR(CheckBatches(assignment.shard.range, &page));
   if (is_visible && page.has_divided_batches())
     VECTRON_CO_RETURN_IF_ERROR(JoinBatches(assignment.shard.range, *positions_, &page));
-  for (internal::FeedBatch& batch : *page.mutable_batches())
-    VECTRON_CO_RETURN_IF_ERROR(co_await Apply(assignment.shard, std::move(batch)));
+  for (internal::FeedBatch& batch : *page.mutable_batches()) {
+    const bool is_large = batch.ByteSizeLong() > 2 * context_.page_bytes;
+    const Status applied = co_await Apply(assignment.shard, std::move(batch));
+    // Sending it again would not help, but a new copy starts after it.
+    const Reason reason = ReasonOf(applied);
+    if (is_visible &&
+        (reason == Reason::kInvalidArgument || (is_large && reason == Reason::kMemoryFull)))
+      co_return CursorExpiredError("the standby rejects a change: " +
+                                   std::string(applied.message()));
+    VECTRON_CO_RETURN_IF_ERROR(applied);
+  }
   if (!page.has_caught_up()) co_return Duration::zero();
   completion_ = completion;
   idle_pause_ = page.batches().empty() ? std::clamp<Duration>(2 * idle_pause_, kPauseMin, kPauseMax)

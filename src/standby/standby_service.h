@@ -24,7 +24,8 @@ class StandbyService {
   struct Environment {
     Runtime* runtime = nullptr;
     std::string cluster_id;
-    NodeId node;  // 0 for a stateless gateway.
+    NodeId node;                  // 0 for a stateless gateway.
+    size_t page_bytes = 4 << 20;  // Of the feed. Up to 16 are in memory, each in a few copies.
     cluster::PlacementApi* placement = nullptr;
     gateway::Gateway* gateway = nullptr;
     std::function<cluster::WorkerApi*(NodeId)> find_worker;  // Returns null for an unknown node.

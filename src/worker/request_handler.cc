@@ -192,8 +192,15 @@ Status CheckMirroredBatch(const HostedShard& hosted, const shard::Command& comma
   VECTRON_RETURN_IF_ERROR(ValidatePositions(command.feed->to_positions()));
   // The primary may allow larger payloads than this node does.
   const Limits limits{.payload_bytes_max = SIZE_MAX, .payload_depth_max = kPayloadDepthMax};
-  for (const WriteOp& op : command.feed_writes)
+  for (const WriteOp& op : command.feed_writes) {
+    // Clients cannot delete a key marker, but a shard does when it sets another.
+    const auto* const set = std::get_if<ChangeIdSet>(&op);
+    if (set != nullptr && set->kind == ChangeIdSet::Kind::kDelete && set->ids.empty() &&
+        KeyStateOfMarker(set->name) != KeyState::kImplicit) {
+      continue;
+    }
     VECTRON_RETURN_IF_ERROR(ValidateWrite(*hosted.collection, op, limits));
+  }
   return OkStatus();
 }
 

@@ -24,6 +24,8 @@ def scroll(server, name="docs", **more):
     """Returns all points by their keys, or None if the collection does not exist."""
     body = {"limit": 100_000, "with_vector": True, **more}
     status, response = server.http("POST", f"/collections/{name}/points/scroll", body)
+    if status == 503 and "replaced during the request" in response["status"]["error"]:
+        return scroll(server, name, **more)
     assert status in (200, 404), response
     return {key_of(p): p for p in response["result"]["points"]} if status == 200 else None
 

@@ -154,6 +154,18 @@ def test_no_page_ends_with_part_of_an_atomic_batch(make_server, splits):
     assert (splits or page_count > 10) and copy.points == scroll(server)
 
 
+def test_a_page_has_the_large_points_of_only_one_shard(server):
+    create(server, shard_number=24)
+    for i in range(48):
+        point = {"id": i, "vector": [i, 0], "payload": {"text": "x" * 500_000}}
+        server.call("PUT", "/collections/docs/points", {"points": [point]})
+    copy, page = Copy(server), {"caught_up": False}
+    while not page["caught_up"]:
+        page = copy.read_page()
+        assert len(page["points"]) <= 9
+    assert copy.points.keys() == set(range(48))
+
+
 def test_an_erasure_covers_the_points_that_the_log_keeps_for_atomic_batches(server):
     def write(point, payload):
         upserts = [{"upsert": {"points": [{"id": point, "vector": [0, 0], "payload": payload}]}}]

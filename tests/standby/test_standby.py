@@ -6,6 +6,7 @@ import json
 import math
 import shutil
 import signal
+import subprocess
 import time
 
 import pytest
@@ -19,6 +20,7 @@ from standby_helpers import (
     upsert,
 )
 
+from bench.standby import slow_link
 from vectron_tools import local_cluster
 from vectron_tools.polling import wait_until
 
@@ -158,6 +160,52 @@ def test_it_follows_only_the_listed_collections_and_keeps_its_own(make_pair):
     assert scroll(primary, "own") is None
 
 
+def test_the_list_follows_renames_and_can_be_shortened(make_pair):
+    primary, standby = make_pair()
+    for name in ("docs", "other"):
+        create(primary, name)
+        upsert(primary, range(5), name)
+    listed = [f"--collection={name}" for name in ("docs", "other", "typo")]
+    assert follow(standby, primary, *listed)["awaited"] == ["typo"]
+    primary.call("POST", "/collections/docs/rename", {"new_name": "new"})
+    await_equal(standby, primary, "new")
+    primary.call("DELETE", "/collections/new")
+    create(primary, "new")
+    upsert(primary, [7], "new")
+    await_equal(standby, primary, "new")
+
+    assert follow(standby, primary, "--collection=new")["collections"] == ["new"]
+    upsert(primary, [8], "other")
+    upsert(primary, [8], "new")
+    await_equal(standby, primary, "new")
+    assert scroll(standby, "other").keys() == set(range(5))
+    standby.call("DELETE", "/collections/other")
+
+
+def test_shard_keys_are_created_and_deleted(make_pair):
+    primary, standby = make_pair()
+    create(primary, sharding_method="custom")
+    follow(standby, primary)
+    for path, method in (("shards", "PUT"), ("shards/delete", "POST"), ("shards", "PUT")):
+        primary.call(method, f"/collections/docs/{path}", {"shard_key": "x"})
+        if method == "PUT":
+            upsert(primary, range(3), shard_key="x")
+        await_equal(standby, primary)
+    assert standby_command(standby, "verify", primary.grpc_address)["equal"]
+    assert standby.log().count("copying collection") == 1
+
+
+def test_a_collection_that_will_be_replaced_takes_no_more_writes(make_pair):
+    primary, standby = make_pair()
+    for server, count in ((primary, 3000), (standby, 5)):
+        create(server)
+        upsert(server, range(count))
+    standby_command(standby, "follow", primary.grpc_address, "--replace")
+    body = {"points": [{"id": 1, "vector": [0, 0]}]}
+    assert reason_of(standby.http("PUT", "/collections/docs/points", body)) == READ_ONLY
+    await_equal(standby, primary)
+
+
 def test_a_standby_that_falls_behind_serves_its_old_copy_until_it_has_a_new_one(make_pair):
     primary, standby = make_pair("--change-log-bytes=4096")
     create(primary)
@@ -165,6 +213,7 @@ def test_a_standby_that_falls_behind_serves_its_old_copy_until_it_has_a_new_one(
     primary.call("PUT", "/collections/fields/points", {"points": [{"id": 1, "vector": {"a": [1]}}]})
     upsert(primary, range(50))
     follow(standby, primary)
+    standby.call("PATCH", "/collections/docs", {"params": {"read_replicas": "all"}})
     standby.kill9()
     primary.call("POST", "/collections/docs/points/delete", {"points": [0]})
     for value in range(30):
@@ -178,6 +227,51 @@ def test_a_standby_that_falls_behind_serves_its_old_copy_until_it_has_a_new_one(
         assert len(found) == 50
     await_equal(standby, primary, "fields")
     assert "the cursor has expired" in standby.log()
+    assert standby.call("GET", "/collections/docs")["config"]["params"]["read_replicas"] == "all"
+
+
+def test_a_batch_that_is_too_large_for_the_standbys_memory_arrives_in_a_new_copy(make_pair):
+    primary, standby = make_pair()
+    create(primary, shard_number=1)
+    follow(standby, primary)
+    standby.stop()
+    points = [{"id": i, "vector": [i, 0], "payload": {"text": "x" * 10_000}} for i in range(3000)]
+    body = {"operations": [{"upsert": {"points": points}}], "atomic": True}
+    primary.call("POST", "/collections/docs/points/batch", body)
+    standby.args.append("--memory-limit-bytes=256MiB")
+    standby.start()
+    count = "/collections/docs/points/count"
+    wait_until(lambda: standby.call("POST", count, {})["count"] == len(points), "the batch")
+    assert "not enough memory" in standby.log()
+
+
+@pytest.mark.parametrize("loses_collection", [False, True])
+def test_a_primary_that_has_lost_data_does_not_overwrite_the_standby(
+    make_pair, tmp_path, loses_collection
+):
+    primary, standby = make_pair()
+    create(primary)
+    upsert(primary, range(5))
+    follow(standby, primary)
+    primary.stop()
+    shutil.copytree(primary.data_dir, tmp_path / "snapshot")
+    primary.start()
+    name = "later" if loses_collection else "docs"
+    if loses_collection:
+        create(primary, name)
+    upsert(primary, range(50), name)
+    await_equal(standby, primary, name)
+    primary.stop()
+    shutil.rmtree(primary.data_dir)
+    shutil.copytree(tmp_path / "snapshot", primary.data_dir)
+    primary.start()
+    wait_until(
+        lambda: "earlier state" in standby_command(standby, "status").get("error", ""), "a problem"
+    )
+    assert len(scroll(standby, name)) == 50
+    follow(standby, primary, "--replace")
+    await_same_catalog(standby, primary)
+    assert scroll(standby) == scroll(primary)
 
 
 def test_no_read_sees_part_of_a_batch_when_either_side_splits(make_pair):
@@ -288,6 +382,23 @@ def test_a_switch_that_cannot_end_is_cancelled(make_pair):
     upsert(primary, range(5))
     await_equal(standby, primary)
     wait_until(lambda: standby_command(standby, "status")["role"] == "standby", "the old role")
+
+
+def test_the_primary_cancels_a_switch_that_the_standby_and_the_command_abandon(make_pair, binary):
+    primary, standby = make_pair()
+    create(primary)
+    follow(standby, primary)
+    # With an address that no longer works, the standby never learns of the switch.
+    with slow_link(primary, 0) as address:
+        standby_command(standby, "follow", address)
+    standby.stop()
+    standby.start()
+    arguments = ["standby", "switch", standby.grpc_address, "--server", primary.grpc_address]
+    with subprocess.Popen([binary, *arguments, "--timeout=2"]) as command:
+        wait_until(lambda: standby_command(primary, "status")["role"] == "switching", "the switch")
+        command.kill()
+    wait_until(lambda: standby_command(primary, "status")["role"] == "primary", "the old role")
+    upsert(primary, [1])
 
 
 def test_verify_names_the_points_that_differ(make_pair, tmp_path):

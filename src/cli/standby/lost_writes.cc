@@ -171,7 +171,10 @@ Status ExportLostWrites(Client* promoted, Client* former, const std::string& pat
     const std::string& name = source.settings().name();
     const CollectionMessage* const mirror = FindMirror(ours, theirs, source);
     // It has been replaced by a copy of the promoted cluster's.
-    const bool is_replaced = mirror == nullptr && IsMirror(source.settings().policies());
+    const bool is_replaced =
+        mirror == nullptr &&
+        source.settings().policies().origin().cluster_id() == ours.cluster_id() &&
+        IsMirror(source.settings().policies());
     if (is_replaced || (mirror == nullptr && !IsListed(ours, name))) continue;
     LineWriter lines(source, &file);
     const auto exported =

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <functional>
 #include <memory>
 #include <string>
@@ -89,6 +90,7 @@ std::string_view RoleName(const Standby& standby) {
 
 struct MirrorCounts {
   std::vector<std::string> serving;
+  std::vector<std::string> awaited;  // Listed, but not here.
   size_t copying_count = 0;
 };
 
@@ -100,6 +102,12 @@ MirrorCounts CountMirrors(const peer::Description& cluster) {
       ++counts.copying_count;
     } else {
       counts.serving.push_back(collection.settings().name());
+    }
+  }
+  for (const std::string& name : cluster.standby().collections()) {
+    if (cluster.standby().stage() != Standby::PRIMARY &&
+        std::find(counts.serving.begin(), counts.serving.end(), name) == counts.serving.end()) {
+      counts.awaited.push_back(name);
     }
   }
   return counts;
@@ -122,6 +130,8 @@ std::string StatusJson(const peer::Description& cluster) {
   if (!standby.error().empty()) json.Key("error").Value(standby.error());
   json.Key("collections").Begin('[');
   for (const std::string& name : mirrors.serving) json.Value(name);
+  json.End(']').Key("awaited").Begin('[');
+  for (const std::string& name : mirrors.awaited) json.Value(name);
   json.End(']').Key("copying_count").Value(mirrors.copying_count);
   return json.Finish();
 }
@@ -148,6 +158,8 @@ std::string StatusText(const peer::Description& cluster) {
   const MirrorCounts mirrors = CountMirrors(cluster);
   text += fmt::format("Collections: {} served, {} being copied\n", mirrors.serving.size(),
                       mirrors.copying_count);
+  if (!mirrors.awaited.empty())
+    text += fmt::format("Listed, but not here: {}\n", fmt::join(mirrors.awaited, ", "));
   return standby.error().empty() ? text : fmt::format("{}Problem: {}\n", text, standby.error());
 }
 
@@ -200,6 +212,8 @@ Status Switch(Client* client, const StandbyOptions& options) {
   VECTRON_ASSIGN_OR_RETURN(const std::unique_ptr<Client> successor, ConnectToPeer(options));
   peer::ChangeRoleRequest request;
   VECTRON_ASSIGN_OR_RETURN(*request.mutable_switch_to(), RemoteOf(options));
+  // The cluster's timeout is for when this command dies, and so is a little longer.
+  request.set_switch_timeout_ms(static_cast<uint32_t>((options.timeout_seconds + 1) * 1000));
   VECTRON_ASSIGN_OR_RETURN(const peer::Description demoted, ChangeRole(client, request));
   StatusOr<peer::Description> own =
       AwaitStage(client, Standby::FOLLOWING, SystemRuntime().Now() + timeout);

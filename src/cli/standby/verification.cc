@@ -164,6 +164,12 @@ void WriteComparison(const Comparison& result, JsonWriter* json) {
   json->End(']').End('}');
 }
 
+std::string FieldsOf(const CollectionMessage& collection) {
+  std::string fields;
+  for (const auto& field : collection.settings().vectors()) fields += field.SerializeAsString();
+  return fields;
+}
+
 }  // namespace
 
 StatusOr<bool> VerifyStandby(Client* standby, Client* primary, bool prints_json) {
@@ -178,6 +184,7 @@ StatusOr<bool> VerifyStandby(Client* standby, Client* primary, bool prints_json)
   VECTRON_RETURN_IF_ERROR(AwaitStandby(standby));
   VECTRON_ASSIGN_OR_RETURN(mirrors, DescribeCluster(standby));
   bool are_equal = true;
+  size_t compared_count = 0;
   JsonOutput json;
   json.Key("collections").Begin('[');
   for (const CollectionMessage& source : sources.collections()) {
@@ -195,9 +202,24 @@ StatusOr<bool> VerifyStandby(Client* standby, Client* primary, bool prints_json)
       VECTRON_RETURN_IF_ERROR(Annotate(
           CompareRange(standby, of_mirror, primary, of_source, &result), result.collection));
     }
+    if (result.difference_count != 0) {
+      VECTRON_ASSIGN_OR_RETURN(const peer::Description now, DescribeCluster(primary));
+      const auto has_same_fields = [&](const CollectionMessage& other) {
+        return other.id() == source.id() && FieldsOf(other) == FieldsOf(source);
+      };
+      if (std::none_of(now.collections().begin(), now.collections().end(), has_same_fields)) {
+        return MakeError(
+            Reason::kUnavailable,
+            fmt::format("the vector fields of '{}' have changed meanwhile; run the command again",
+                        result.collection));
+      }
+    }
+    ++compared_count;
     are_equal &= result.difference_count == 0;
     prints_json ? WriteComparison(result, &json) : Print(result);
   }
+  if (compared_count == 0 && !mirrors.standby().collections().empty())
+    return InvalidArgument("the primary has none of the collections that the standby lists");
   json.End(']').Key("equal").Value(are_equal);
   fmt::print("{}", prints_json ? json.Finish()
                    : are_equal ? "The standby has the same points as the primary.\n"

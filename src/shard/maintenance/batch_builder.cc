@@ -9,9 +9,9 @@
 
 namespace vectron::shard {
 
-bool BatchBuilder::IsFull(size_t factor) const {
+bool BatchBuilder::IsFull() const {
   constexpr size_t kStepsMax = 8'192;
-  return bytes_ >= factor * options_.bytes_max || step_count_ >= factor * kStepsMax;
+  return bytes_ >= options_.bytes_max || step_count_ >= kStepsMax;
 }
 
 bool BatchBuilder::Sends(const PointId& id, const HashRange& range) const {

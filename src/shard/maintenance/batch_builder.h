@@ -31,9 +31,9 @@ class BatchBuilder {
                internal::FeedBatch* batch)
       : store_(*store), snapshot_(snapshot), options_(options), batch_(*batch) {}
 
-  // Whether the batch has reached `factor` times its limit of bytes or of steps. A step is a point,
+  // Whether the batch has reached its limit of bytes or of steps. A step is a point,
   // change, id or session that was looked at, whether it is sent or not.
-  bool IsFull(size_t factor = 1) const;
+  bool IsFull() const;
   size_t step_count() const { return step_count_; }
   size_t bytes() const { return bytes_; }
   void CountStep(size_t bytes = 0) {

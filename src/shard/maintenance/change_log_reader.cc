@@ -58,6 +58,7 @@ Status EnterLog(const ChangeLog& log, FeedPosition* position) {
     is_ancestor |= ancestor.id() == position->log_id();
     oldest_index = std::min(oldest_index, ancestor.index());
   }
+  if (!is_ancestor && position->index() > log.last_index()) return LostWritesError();
   if (!is_ancestor || position->index() < oldest_index)
     return CursorExpiredError("the changes that follow it are no longer kept");
   position->set_log_id(log.id());
@@ -87,11 +88,12 @@ class PageReader {
     // The limits are higher until the page has the parts of all divided batches.
     constexpr size_t kDividedFactor = 4;
     constexpr size_t kDividedBytesMax = 8 << 20;
+    constexpr size_t kExcessBytesMin = 64 << 10;
     internal::FeedPage page;
     FeedPositions from = PositionsWithin(read_.positions(), range_);
     VECTRON_RETURN_IF_ERROR(FindPositions(from));
     page.set_has_divided_batches(IsBeforeDividedBatch());
-    for (size_t bytes = 0, step_count = 0; !page.has_caught_up();) {
+    for (size_t bytes = 0, step_count = 0; !page.has_caught_up() && !page.has_deferred_batch();) {
       const size_t factor = IsBeforeDividedBatch() ? kDividedFactor : 1;
       const size_t bytes_max = std::max(read_.bytes_max(), factor == 1 ? 0 : kDividedBytesMax);
       if (bytes >= bytes_max || step_count >= factor * kStepsMax ||
@@ -99,10 +101,18 @@ class PageReader {
         break;
       }
       internal::FeedBatch batch;
+      FeedPositions before = positions_;
       BatchBuilder builder(&store_, snapshot_,
                            {range_, tenant_, read_.omits_vectors(), bytes_max - bytes}, &batch);
       VECTRON_RETURN_IF_ERROR(ReadBatch(&builder, &batch));
       builder.Finish();
+      if (read_.defers_large_batch() && factor == 1 &&
+          builder.bytes() > bytes_max + std::max(bytes_max, kExcessBytesMin)) {
+        // A new reader still gets its first positions.
+        page.set_has_deferred_batch(true);
+        positions_ = std::move(before);
+        batch.Clear();
+      }
       bytes += builder.bytes();
       step_count += builder.step_count() + 1;
       page.set_has_caught_up(AreSamePositions(positions_, EndOfLog(state_, range_)));
@@ -165,7 +175,7 @@ class PageReader {
                                               return false;
                                             }));
     }
-    return is_same ? OkStatus() : CursorExpiredError("the shard has lost writes in a recovery");
+    return is_same ? OkStatus() : LostWritesError();
   }
 
   Status ReadBatch(BatchBuilder* builder, internal::FeedBatch* batch) {
@@ -202,8 +212,6 @@ class PageReader {
 
   // All positions read together, so that an atomic batch is whole even if it spans several.
   Status ReadChanges(BatchBuilder* builder, internal::FeedBatch* batch) {
-    // An entry is cut once it has filled this many batches.
-    constexpr size_t kEntryFactorMax = 4;
     uint64_t next = UINT64_MAX;
     for (const FeedPosition& position : positions_) next = std::min(next, position.change());
     const uint64_t first = next;
@@ -213,9 +221,8 @@ class PageReader {
     uint64_t complete_index = log_.last_index();
     std::optional<Change> id_set_change;
     const auto read = [&](uint64_t number, const Change& change) -> StatusOr<bool> {
-      const bool is_full = change.index() != previous_index
-                               ? builder->IsFull()
-                               : !change.is_atomic() && builder->IsFull(kEntryFactorMax);
+      const bool is_full =
+          builder->IsFull() && !(change.is_atomic() && change.index() == previous_index);
       const bool is_for_set = !is_full && FindIdSetReceiver(*builder, number, change) != nullptr;
       if (is_full || is_for_set) {
         if (is_for_set && !builder->has_writes()) id_set_change = change;
