@@ -6,6 +6,8 @@ import functools
 import http.client
 import itertools
 import json
+import os
+import pathlib
 import random
 import threading
 
@@ -113,7 +115,9 @@ def data_files(node):
 
     Skips the ballast files, which only reserve disk space.
     """
-    for path in node.data_dir.rglob("*"):
+    # Unlike rglob, os.walk tolerates a directory that is deleted meanwhile.
+    walk = os.walk(node.data_dir)
+    for path in (pathlib.Path(parent, name) for parent, _, names in walk for name in names):
         if path.is_file() and not path.name.startswith("ballast"):
             with contextlib.suppress(FileNotFoundError):
                 data = path.read_bytes()
