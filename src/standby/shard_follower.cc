@@ -186,12 +186,14 @@ Task<Duration> ShardFollower::Step(Assignment assignment) {
 }
 
 Task<> ShardFollower::Apply(const cluster::ShardInfo& shard, internal::FeedBatch received) {
-  const FeedPositions expected = received.to_positions();
+  const FeedPositions& expected = received.to_positions();
   const HashRange range = DecodeRange(received.range());
   while (true) {
     StatusOr<FeedPositions> positions = co_await SendToShard(&context_, shard, received, &leader_);
-    if (positions.ok()) positions_ = *std::move(positions);
-    if (positions.ok()) break;
+    if (positions.ok()) {
+      positions_ = *std::move(positions);
+      break;
+    }
     if (ReasonOf(positions.status()) != Reason::kOverloaded || !assignment_.has_value())
       co_return positions.status();
     VECTRON_CO_RETURN_IF_ERROR(co_await context_.Sleep(kPauseMin));  // The shard is indexing.

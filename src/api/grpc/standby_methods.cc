@@ -41,7 +41,7 @@ class StandbyMethods final : public ClientService {
           SessionOf(call)->AlwaysRecordChanges();
           SessionOf(call)->RecordChange(DescribeRoleChange(call->request()), response.status());
         }
-        if (response.ok()) *call->response() = *std::move(response);
+        if (response.ok()) call->response()->Swap(&*response);
         call->Finish(net::ToGrpcStatus(response.status()));
       });
     });
