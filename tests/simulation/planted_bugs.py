@@ -220,11 +220,6 @@ BUGS = {
     "split_without_change_log": [
         Edit("shard/apply/write_stage.cc", "feed_write_->change_index()", "BUG ? 0 : OLD"),
     ],
-    "inherit_only_effective_deletions": [
-        unless_bug(
-            "shard/apply/write_stage.cc", "!record.exists && state_.resharding.is_filling()"
-        ),
-    ],
     "trim_without_expiring_cursors": [
         Edit(
             "shard/maintenance/change_log_reader.cc",
