@@ -72,12 +72,14 @@ def probe_lags(primary, standby, name, until):
 def run_round(arguments, primary, standby, name):
     """Returns the primary's CPU seconds, the lags, and the rate of writes that was reached."""
     node = primary.nodes[0]
-    flags = {"input": arguments.vectors, "collection": name, "metric": "cosine"}
-    node.run_bench("ingest", **flags, rows=1)
+    flags = {"input": arguments.vectors, "collection": name}
+    with open(arguments.vectors, "rb") as file:
+        size = int.from_bytes(file.read(4), "little")
+    node.call("PUT", f"/collections/{name}", {"vectors": {"size": size, "distance": "Cosine"}})
     if standby is not None:
         wait_until(lambda: standby.http("GET", f"/collections/{name}")[0] == 200, "the first copy")
     cpu_before, start = sum(each.cpu_seconds() for each in primary.nodes), time.monotonic()
-    flags |= {"first_row": 1, "rows": arguments.rows, "batch": 1, "rate": arguments.rate}
+    flags |= {"rows": arguments.rows, "batch": 1, "rate": arguments.rate}
     with concurrent.futures.ThreadPoolExecutor() as pool:
         writes = pool.submit(node.run_bench, "ingest", **flags, clients=16)
         lags = probe_lags(node, standby, name, writes)
