@@ -107,6 +107,18 @@ Setting IntegerSetting(std::string_view name, std::string_view help, int ServeCo
           .show = [field](const ServeConfig& config) { return std::to_string(config.*field); }};
 }
 
+Setting BytesSetting(std::string_view name, std::string_view help, uint64_t ServeConfig::*field,
+                     uint64_t low, uint64_t high) {
+  return {.name = name,
+          .value_name = "BYTES",
+          .help = help,
+          .parse = [=](std::string_view value, ServeConfig* config) -> Status {
+            VECTRON_ASSIGN_OR_RETURN(config->*field, ParseBytes(value, low, high));
+            return OkStatus();
+          },
+          .show = [field](const ServeConfig& config) { return ShowBytes(config.*field); }};
+}
+
 template <typename T>
 Setting IntegerLimitSetting(std::string_view name, std::string_view help, T Limits::*field,
                             uint64_t high) {
@@ -464,17 +476,11 @@ std::vector<Setting> RecoverySettings() {
        .repeatable = true,
        .parse = ParseBackupTarget,
        .show = ShowBackupTargets},
-      {.name = "backup-bytes-per-second-max",
-       .value_name = "BYTES",
-       .help = "limit on the rate at which this node writes to and reads from backup targets, for "
-               "backups and restores alike; 0 means no limit",
-       .parse = [](std::string_view value, ServeConfig* config) -> Status {
-         VECTRON_ASSIGN_OR_RETURN(config->backup_bytes_per_second_max,
-                                  ParseBytes(value, 0, uint64_t{1} << 40));
-         return OkStatus();
-       },
-       .show =
-           [](const ServeConfig& config) { return ShowBytes(config.backup_bytes_per_second_max); }},
+      BytesSetting(
+          "backup-bytes-per-second-max",
+          "limit on the rate at which this node writes to and reads from backup targets, for "
+          "backups and restores alike; 0 means no limit",
+          &ServeConfig::backup_bytes_per_second_max, 0, uint64_t{1} << 40),
       BoolSetting(
           "allow-backup-urls",
           "let clients with global manage access give a path or URL in place of a backup "
@@ -519,33 +525,23 @@ std::vector<Setting> RecoverySettings() {
 
 std::vector<Setting> ResourceSettings() {
   return {
-      {.name = "disk-reserve-bytes",
-       .value_name = "BYTES",
-       .help = "disk space to keep free; with less free space, writes that add data are rejected; "
-               "below a quarter of this amount, deletions are also rejected, but collections can "
-               "still be dropped",
-       .parse = [](std::string_view value, ServeConfig* config) -> Status {
-         VECTRON_ASSIGN_OR_RETURN(config->disk_reserve_bytes,
-                                  ParseBytes(value, 0, uint64_t{1} << 40));
-         return OkStatus();
-       },
-       .show = [](const ServeConfig& config) { return ShowBytes(config.disk_reserve_bytes); }},
+      BytesSetting(
+          "disk-reserve-bytes",
+          "disk space to keep free; with less free space, writes that add data are rejected; "
+          "below a quarter of this amount, deletions are also rejected, but collections can "
+          "still be dropped",
+          &ServeConfig::disk_reserve_bytes, 0, uint64_t{1} << 40),
       IntegerSetting(
           "compaction-delay-seconds-max",
           "start to erase deleted and overwritten data from a replica's files within this time, "
           "which may rewrite the replica; 0 waits until a fifth of it is garbage",
           &ServeConfig::compaction_delay_seconds_max, 0, 30 * 86'400),
-      {.name = "change-log-bytes",
-       .value_name = "BYTES",
-       .help = "how far a standby or another reader of the change feed may fall behind a shard "
-               "before it must copy again; a change takes about 60 bytes, or the whole point if it "
-               "is in an atomic batch; a shard that is followed keeps up to twice this much",
-       .parse = [](std::string_view value, ServeConfig* config) -> Status {
-         VECTRON_ASSIGN_OR_RETURN(config->change_log_bytes,
-                                  ParseBytes(value, 1 << 10, uint64_t{1} << 40));
-         return OkStatus();
-       },
-       .show = [](const ServeConfig& config) { return ShowBytes(config.change_log_bytes); }},
+      BytesSetting(
+          "change-log-bytes",
+          "how far a standby or another reader of the change feed may fall behind a shard "
+          "before it must copy again; a change takes about 60 bytes, or the whole point if it "
+          "is in an atomic batch; a shard that is followed keeps up to twice this much",
+          &ServeConfig::change_log_bytes, 1 << 10, uint64_t{1} << 40),
       {.name = "memory-limit-bytes",
        .value_name = "BYTES",
        .help = "memory limit of the process; writes that add data are rejected as usage approaches "
