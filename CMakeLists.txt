@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.23)
-project(vectron VERSION 2.0.0 LANGUAGES C CXX)
+project(vectron VERSION 2.1.0 LANGUAGES C CXX)
 
 list(APPEND CMAKE_MODULE_PATH "${CMAKE_SOURCE_DIR}/cmake")
 option(VECTRON_BUILD_TESTS "Build unit tests" ON)

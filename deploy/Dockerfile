@@ -1,4 +1,4 @@
-# From the repository root: docker build -f deploy/Dockerfile -t vectron:2.0.0 .
+# From the repository root: docker build -f deploy/Dockerfile -t vectron:2.1.0 .
 FROM debian:12 AS build
 WORKDIR /src
 COPY scripts/install-deps scripts/

@@ -3,7 +3,7 @@
 name: vectron
 
 x-node: &node
-  image: ${VECTRON_IMAGE:-localhost/vectron:2.0.0}
+  image: ${VECTRON_IMAGE:-localhost/vectron:2.1.0}
   command:
     - serve
     - --data-dir=/var/lib/vectron

@@ -29,10 +29,13 @@ def test_default_values_match_the_schema():
     jsonschema.validate(load(CHART / "values.yaml"), load(CHART / "values.schema.json"))
 
 
-def test_chart_and_compose_versions_match_the_binary(run):
+def test_the_chart_and_all_image_tags_have_the_version_of_the_binary(run):
     version = run("--version").stdout.split()[1]
-    assert load(CHART / "Chart.yaml")["appVersion"] == version
-    assert f"vectron:{version}" in load(DEPLOY / "compose.yaml")["x-node"]["image"]
+    chart = load(CHART / "Chart.yaml")
+    assert chart["version"] == chart["appVersion"] == version
+    files = [DEPLOY / "compose.yaml", DEPLOY / "Dockerfile", ROOT / "scripts/install-deps"]
+    text = "".join(path.read_text() for path in [*files, *ROOT.glob("docs/operations/*.md")])
+    assert set(re.findall(r"vectron:(\d+\.\d+\.\d+)", text)) == {version}
 
 
 @pytest.mark.parametrize(
