@@ -1,6 +1,6 @@
 """Installs the wheel and uses it as a new user would. scripts/test-wheel runs this in a chroot.
 
-The working directory has the wheels, the tarball, README.md and the folder that the README indexes.
+The working directory has the wheels, the tarball and README.md.
 """
 
 import os
