@@ -182,6 +182,7 @@ bench-change: build ## compare this build with the binary OLD=<file>, on the tex
 	  --layouts 1x1 --ef 128 --rounds 8 $(ARGS)
 
 .PHONY: compare compare-sift compare-passages compare-publish
+COMMA = ,
 COMPARE_TOOLS ?= build/compare-tools
 COMPARE_RUN = "$(COMPARE_TOOLS)/venv/bin/python" bench/run
 
@@ -192,7 +193,8 @@ compare: $(if $(VECTRON),,build-optimized) ## compare with Milvus, Weaviate and 
 	@$(COMPARE_RUN) compare --tools "$(COMPARE_TOOLS)" $(if $(DATA),--data "$(DATA)") \
 	  $(if $(filter 1,$(FULL)),--profile full) $(if $(filter 1,$(RELEASE)),--profile release) \
 	  $(if $(filter 1,$(RESUME)),--resume) --binary "vectron=$(or $(VECTRON),$(OPTIMIZED))" \
-	  $(if $(WEAVIATE),--binary "weaviate=$(WEAVIATE)") $(if $(QDRANT),--binary "qdrant=$(QDRANT)") $(ARGS)
+	  $(if $(WEAVIATE),--binary "weaviate=$(WEAVIATE)") $(if $(QDRANT),--binary "qdrant=$(QDRANT)") \
+	  $(if $(PEER),--systems=vectron$(COMMA)$(PEER)) $(if $(PARTS),--parts=$(PARTS)) $(ARGS)
 
 SIFT_URL ?= ftp://ftp.irisa.fr/local/texmex/corpus/sift.tar.gz
 
@@ -209,14 +211,14 @@ compare-passages: $(if $(VECTRON),,build-optimized) ## compare on wide embedding
 	@scripts/install-deps compare
 	@scripts/compare-environment "$(COMPARE_TOOLS)"
 	@$(COMPARE_RUN) kernel_chunks "$(or $(DATA),build/kernel-chunks)" --rows $(or $(ROWS),300000) \
-	  --phases load,search,restart --recall 0.95 --lancedb --milvus "$(COMPARE_TOOLS)" \
+	  --phases load,search,restart,limit --memory-limits 25% --recall 0.95 \
+	  --lancedb --milvus "$(COMPARE_TOOLS)" \
 	  --binary "$(or $(VECTRON),$(OPTIMIZED))" $(if $(WEAVIATE),--weaviate "$(WEAVIATE)") \
 	  $(if $(QDRANT),--qdrant "$(QDRANT)") $(ARGS)
 
-compare-publish: ## copy the last comparison, or RESULTS=<results.json>, into the docs; MERGE=1 keeps other results; PASSAGES=<files>
+compare-publish: ## copy the complete runs of RELEASE=1, or RESULTS=<files>, or PASSAGES=<file>, into the docs
 	@scripts/compare-environment "$(COMPARE_TOOLS)"
-	@$(COMPARE_RUN) compare_publish $(RESULTS) $(if $(filter 1,$(MERGE)),--merge) \
-	  $(if $(PASSAGES),--passages $(PASSAGES))
+	@$(COMPARE_RUN) compare_publish $(RESULTS) $(if $(PASSAGES),--passages $(PASSAGES))
 
 .PHONY: vectordbbench
 vectordbbench: $(if $(VECTRON),,build-optimized) ## run VectorDBBench on the TEXMEX data set in DATA=<directory>

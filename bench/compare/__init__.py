@@ -1,6 +1,8 @@
 """Compares Vectron with Milvus, Weaviate and Qdrant; docs/comparison.md describes the method.
 
-A cell of the benchmark matrix is one experiment on one system with one set of parameters.
+A cell is one experiment on one system with one set of parameters. A run measures the cells of one
+part of the comparison, such as the cluster's, on one peer and on Vectron. The machine's speed
+varies, so only figures of the same run are compared.
 
 Modules:
 - `plan` lists the cells, and `runner` measures them.

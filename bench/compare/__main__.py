@@ -1,10 +1,11 @@
-"""Compares Vectron with Milvus, Weaviate and Qdrant, and writes results.json and report.html.
+"""Compares Vectron with Milvus, Weaviate and Qdrant, and writes the results and report.html.
 
-A cell is one benchmark case: one experiment on one system with one set of parameters.
+Each part of the comparison is measured for each peer in a run of its own, with Vectron beside it,
+and is saved as PEER-PART.json. A cell is one experiment on one system with one set of parameters.
 
-The exit status is 0 on success, even if some cells were skipped. It is 1 if a cell failed, if the
-run ended before it reached every cell, or if all cells were skipped. It is 2 for invalid input or a
-full disk, and 130 if the run was interrupted.
+The exit status is 0 on success, even if some cells were skipped. It is 1 if a cell failed, was
+disturbed or was not reached, or if all cells were skipped. It is 2 for invalid input or a full
+disk, and 130 after an interruption.
 """
 
 import argparse
@@ -20,15 +21,15 @@ import pathlib
 import re
 import signal
 import sys
+import time
 
 from bench.harness import BenchError, K, MissingDependency, dataset
 from bench.harness.reporting import existing_path
 from bench.harness.usage import describe_machine
 from vectron_tools import BUILD_DIR, texmex, vectron_process
 
-from . import SYSTEMS, plan, report
+from . import SYSTEMS, plan, report, results
 from .charts import CHARTS
-from .results import Results
 from .runner import Runner
 from .targets import ExternalDeployment, isolation, launchers, milvus
 from .targets.kubernetes import KubernetesDeployment
@@ -36,6 +37,7 @@ from .targets.local import LocalDeployment
 from .util import run
 
 _DEFAULT_BINARY = BUILD_DIR / "release" / "vectron"
+_UNFINISHED = {"failed", "disturbed", "pending"}
 
 
 def _path(text):
@@ -81,19 +83,23 @@ def _parse_arguments():
     parser.add_argument(
         "--data", help="directory of a TEXMEX data set such as SIFT1M (default: synthetic vectors)"
     )
-    parser.add_argument("--out", type=_path, default=BUILD_DIR / "compare", help="output directory")
+    parser.add_argument(
+        "--out", type=_path, help="output directory (default: build/compare/PROFILE)"
+    )
     parser.add_argument("--resume", action="store_true", help="keep the cells already measured")
     parser.add_argument("--time-limit", type=float, default=math.inf, metavar="MINUTES")
 
     group = parser.add_argument_group("selection")
-    _add_list_option(group, "--systems", SYSTEMS, SYSTEMS, "systems")
-    _add_list_option(group, "--experiments", plan.EXPERIMENTS, plan.EXPERIMENTS, "experiments")
-    _add_list_option(group, "--topologies", plan.TOPOLOGIES, plan.TOPOLOGIES, "topologies")
     _add_list_option(
-        group, "--grid", plan.TOPOLOGIES, None, "topologies on which to measure all of --loads"
+        group, "--systems", SYSTEMS, None, "systems (default: those that have a server)"
     )
+    _add_list_option(group, "--experiments", plan.EXPERIMENTS, plan.EXPERIMENTS, "experiments")
     _add_list_option(
-        group, "--loads", plan.LOADS, plan.LOADS, "ingestion workloads, as clients x batch size"
+        group,
+        "--parts",
+        plan.PARTS,
+        None,
+        "parts (default: all, but cluster-grid-N only when full)",
     )
     _add_list_option(
         group,
@@ -143,12 +149,14 @@ def _parse_arguments():
     )
 
     arguments = parser.parse_args()
-    if arguments.grid is None:
-        arguments.grid = {"small": ["single"], "release": [], "full": plan.TOPOLOGIES}[
-            arguments.profile
-        ]
+    arguments.out = arguments.out or BUILD_DIR / "compare" / arguments.profile
+    if arguments.parts is None:
+        arguments.parts = plan.PARTS if arguments.profile == "full" else plan.DEFAULT_PARTS
     arguments.address = dict(arguments.address)
     arguments.binary = {"vectron": _DEFAULT_BINARY} | dict(arguments.binary)
+    if arguments.systems is None:
+        available = {"milvus", *arguments.binary, *arguments.address}
+        arguments.systems = [s for s in SYSTEMS if s in available or arguments.kubernetes]
     return arguments
 
 
@@ -176,7 +184,9 @@ def _charts(arguments):
             or arguments.tools / "charts" / f"{system}-{chart.version}.tgz"
         )
         charts[system] = dataclasses.replace(chart, path=path)
-        needed = arguments.kubernetes or "operations" in arguments.experiments
+        needed = arguments.kubernetes or (
+            "operations" in arguments.parts and "operations" in arguments.experiments
+        )
         if needed and chart.repository and not isolation.is_isolated():
             try:
                 charts[system].download()
@@ -186,8 +196,8 @@ def _charts(arguments):
 
 
 def _prepare_network(arguments):
-    if arguments.address and len(arguments.topologies) != 1:
-        raise BenchError("with --address, name the server's topology with --topologies")
+    if arguments.address and {"single", "cluster"} <= set(map(plan.topology_of, arguments.parts)):
+        raise BenchError("with --address, select the --parts of the server's topology")
     if (
         arguments.kubernetes
         or arguments.no_isolation
@@ -199,7 +209,7 @@ def _prepare_network(arguments):
     isolation.isolate()
 
 
-def _deployment(arguments, charts, cell):
+def _deployment(arguments, charts, run_name, cell):
     system = cell.system
     if system in arguments.address:
         return ExternalDeployment(*arguments.address[system])
@@ -213,26 +223,28 @@ def _deployment(arguments, charts, cell):
         specs = getattr(launchers, system)(arguments.binary[system], cell)
     else:
         raise MissingDependency(f"no server was given (--binary {system}=PATH or --address)")
-    return LocalDeployment(specs, directory, arguments.out / "logs" / cell.key)
+    return LocalDeployment(specs, directory, arguments.out / "logs" / run_name / cell.key)
 
 
-def _settings(arguments, profile, data):
-    binary = arguments.binary["vectron"]
+def _settings(arguments, profile, data, systems):
     return {
-        "vectron_sha256": binary.exists() and hashlib.sha256(binary.read_bytes()).hexdigest(),
+        "binary_sha256": {
+            system: hashlib.sha256(binary.read_bytes()).hexdigest()
+            for system, binary in arguments.binary.items()
+            if system in systems and binary.exists()
+        },
         "helm_values": ["=".join(pair) for pair in arguments.set],
         "data": data.describe(),
         "target": "Kubernetes" if arguments.kubernetes else "local processes",
         "machine": describe_machine(),
         "external": sorted(arguments.address),
         "quantized": arguments.quantize,
-        "rate_seconds": profile.rate_seconds,
-        "cluster_queries": profile.cluster_queries,
-        "cluster_rate_seconds": profile.cluster_rate_seconds,
-        "fault_rate": profile.fault_rate,
-        "stable_seconds": profile.stable_seconds,
-        "outage_seconds": profile.outage_seconds,
-        "settle_seconds": profile.settle_seconds,
+        # A run may be resumed with more patience.
+        **{
+            name: value
+            for name, value in dataclasses.asdict(profile).items()
+            if name not in ("cell_timeout", "heal_seconds")
+        },
     }
 
 
@@ -253,6 +265,51 @@ def _find_bench(arguments):
         raise MissingDependency(str(error)) from None
 
 
+def _plan_runs(arguments, profile, vector_count):
+    """Yields the name, the systems and the groups of cells of each run."""
+    for peer in [system for system in arguments.systems if system != "vectron"] or ["vectron"]:
+        systems = [system for system in arguments.systems if system in ("vectron", peer)]
+        for part in arguments.parts:
+            if groups := plan.plan(profile, vector_count, part, systems, arguments.experiments):
+                yield f"{peer}-{part}", systems, groups
+
+
+def _measure_runs(arguments, profile, charts, data, runs):
+    """Returns the number of cells with each status."""
+    deadline = time.monotonic() + 60 * arguments.time_limit
+    documents, statuses = [], collections.Counter()
+    try:
+        for name, systems, groups in runs:
+            print(f"Run {name}")
+            settings = _settings(arguments, profile, data, systems)
+            saved = results.Results(
+                arguments.out, name, settings, arguments.resume, _commit(arguments)
+            )
+            documents.append(saved.document)
+            runner = Runner(
+                profile=profile,
+                data=data,
+                results=saved,
+                deployment_for=functools.partial(_deployment, arguments, charts, name),
+                charts=charts,
+                directory=arguments.out,
+                quantized=arguments.quantize,
+                find_bench=functools.partial(_find_bench, arguments),
+            )
+            try:
+                runner.run(groups, deadline)
+            finally:
+                statuses.update(saved.status(cell) for group in groups for cell in group)
+    finally:
+        if documents:
+            print("Cells:", ", ".join(f"{count} {status}" for status, count in statuses.items()))
+            if _UNFINISHED & statuses.keys():
+                print("Finished cells are kept. Continue with --resume (make compare RESUME=1).")
+            report.write_html(results.combine(documents), arguments.out / "report.html")
+            print(f"Report: {arguments.out / 'report.html'}")
+    return statuses
+
+
 def _compare(arguments):
     profile = _profile(arguments)
     charts = _charts(arguments)
@@ -260,18 +317,9 @@ def _compare(arguments):
     if arguments.data:
         data = dataset.load_texmex(arguments.data, profile.queries)
     else:
-        size = max(profile.size, profile.grid_size, profile.cluster_size, profile.fault_size)
+        size = max(profile.size, profile.grid_size, profile.cluster_size)
         data = dataset.synthetic(size, profile.queries)
-    groups = plan.plan(
-        profile,
-        len(data.base),
-        arguments.systems,
-        arguments.experiments,
-        arguments.topologies,
-        arguments.grid,
-        arguments.loads,
-    )
-    if not groups:
+    if not (runs := list(_plan_runs(arguments, profile, len(data.base)))):
         raise BenchError("the selection contains no cells")
     arguments.out.mkdir(parents=True, exist_ok=True)
     with open(arguments.out / ".lock", "w") as lock:
@@ -279,32 +327,8 @@ def _compare(arguments):
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             raise BenchError(f"another run is using {arguments.out}") from None
-        results = Results(
-            arguments.out / "results.json",
-            _settings(arguments, profile, data),
-            arguments.resume,
-            _commit(arguments),
-        )
-        runner = Runner(
-            profile=profile,
-            data=data,
-            results=results,
-            deployment_for=functools.partial(_deployment, arguments, charts),
-            charts=charts,
-            directory=arguments.out,
-            quantized=arguments.quantize,
-            find_bench=functools.partial(_find_bench, arguments),
-        )
-        try:
-            runner.run(groups, 60 * arguments.time_limit)
-        finally:
-            statuses = collections.Counter(results.status(c) for group in groups for c in group)
-            print("Cells:", ", ".join(f"{count} {status}" for status, count in statuses.items()))
-            if unfinished := statuses["failed"] + statuses["pending"]:
-                print("Finished cells are kept. Continue with --resume (make compare RESUME=1).")
-            report.write_html(results.document, arguments.out / "report.html")
-            print(f"Report: {arguments.out / 'report.html'}")
-    return 1 if unfinished or not statuses["ok"] else 0
+        statuses = _measure_runs(arguments, profile, charts, data, runs)
+    return 1 if _UNFINISHED & statuses.keys() or not statuses["ok"] else 0
 
 
 def main():

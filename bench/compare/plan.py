@@ -8,14 +8,17 @@ from dataclasses import dataclass, field, replace
 
 # "operations" measures operational complexity: it counts a deployment's Kubernetes resources.
 EXPERIMENTS = ("ingestion", "search", "faults", "elasticity", "operations")
-TOPOLOGIES = ("single", "cluster")
 # Kill the control-plane leader, kill a data node, or pause a data node.
 FAULTS = ("control", "data", "pause")
 # A load is an ingestion workload: (number of clients, batch size). The reference load inserts the
-# data for the search experiment. GRID lists all the loads that the ingestion experiment measures.
+# data for the other experiments. The grid has all other combinations.
 REFERENCE_LOAD = (8, 1000)
-GRID = tuple(itertools.product((1, 8, 32), (100, 1000, 5000)))
-LOADS = tuple(f"{clients}x{batch}" for clients, batch in GRID)
+_GRID_CLIENTS = (1, 8, 32)
+_GRID_BATCHES = (100, 1000, 5000)
+# In the release profile, a run of any part fits into two hours on two cores. A part of the grid is
+# named after its number of clients.
+DEFAULT_PARTS = ("single", "cluster", "operations", *(f"single-grid-{n}" for n in _GRID_CLIENTS))
+PARTS = (*DEFAULT_PARTS, *(f"cluster-grid-{n}" for n in _GRID_CLIENTS))
 
 
 def _option(default, description):
@@ -27,13 +30,11 @@ class Profile:
     """The scale of a run. Each field is also a command-line option."""
 
     size: int = _option(50_000, "vectors to ingest and then search on a single node")
-    grid_size: int = _option(10_000, "vectors for each ingestion-only workload")
-    cluster_size: int = _option(10_000, "vectors to ingest and then search on a cluster")
-    fault_size: int = _option(3_000, "vectors loaded before faults are injected or nodes added")
+    grid_size: int = _option(10_000, "vectors for each load of the grid")
+    cluster_size: int = _option(10_000, "vectors for the experiments on a cluster")
     queries: int = _option(500, "distinct queries")
-    cluster_queries: int = _option(500, "distinct queries on a cluster")
     rate_seconds: float = _option(2, "duration of each fixed-rate search run")
-    cluster_rate_seconds: float = _option(2, "duration of each fixed-rate search run on a cluster")
+    disk_delay_seconds: float = _option(15, "time from a cluster's load to its second disk figure")
     repetitions: int = _option(2, "repetitions of each fault")
     fault_rate: int = _option(10, "requests/s of each type (write, search, read) during faults")
     stable_seconds: float = _option(3, "seconds without disruption that count as recovered")
@@ -41,36 +42,36 @@ class Profile:
     heal_seconds: float = _option(60, "timeout for a killed or paused node to rejoin")
     settle_seconds: float = _option(15, "seconds without a move that count as rebalanced")
     cell_timeout: float = _option(300, "seconds after which a cell fails")
+    grid_timeout: float = _option(300, "seconds after which a load of the grid is too slow")
+    attempts: int = _option(1, "tries to measure without other work on the machine; 1 accepts any")
 
 
-_FULL = Profile(
+_RELEASE = Profile(
     size=1_000_000,
     grid_size=1_000_000,
     cluster_size=1_000_000,
-    fault_size=200_000,
     queries=10_000,
-    cluster_queries=10_000,
-    rate_seconds=100,
-    cluster_rate_seconds=100,
-    repetitions=5,
-    stable_seconds=40,
-    outage_seconds=180,
+    rate_seconds=10,
+    disk_delay_seconds=300,
+    repetitions=3,
+    stable_seconds=10,
     heal_seconds=600,
     settle_seconds=90,
     cell_timeout=4 * 3600,
+    grid_timeout=1800,
+    attempts=3,
 )
 PROFILES = {
     "small": Profile(),
-    "release": replace(
-        _FULL,
-        fault_size=1_000_000,
-        rate_seconds=10,
-        cluster_rate_seconds=10,
-        repetitions=3,
-        stable_seconds=10,
-        outage_seconds=60,
+    "release": _RELEASE,
+    "full": replace(
+        _RELEASE,
+        rate_seconds=100,
+        repetitions=5,
+        stable_seconds=40,
+        outage_seconds=180,
+        grid_timeout=4 * 3600,
     ),
-    "full": _FULL,
 }
 
 
@@ -97,8 +98,8 @@ class Cell:
         return 2 if self.topology == "cluster" else 0
 
     @property
-    def load(self):
-        return f"{self.clients}x{self.batch}"
+    def is_in_grid(self):
+        return (self.clients, self.batch) != REFERENCE_LOAD
 
     @property
     def key(self):
@@ -106,49 +107,41 @@ class Cell:
         if self.experiment != "operations":
             parts += [self.topology, self.size]
         if self.experiment == "ingestion":
-            parts.append(self.load)
+            parts.append(f"{self.clients}x{self.batch}")
         if self.experiment == "faults":
             parts += [self.fault, self.repetition]
         return "-".join(map(str, parts))
 
 
-def plan(profile, vector_count, systems, experiments, topologies, grid_topologies, loads=LOADS):
-    """Returns groups of cells; the cells of a group share one deployment.
+def topology_of(part):
+    """Returns "single" or "cluster", or None for a part that needs no server."""
+    return None if part == "operations" else part.partition("-")[0]
 
-    The systems' groups are interleaved, so drift in the machine's speed affects them equally. The
-    most important cells come first, so an interrupted run is still useful.
+
+def plan(profile, vector_count, part, systems, experiments=EXPERIMENTS):
+    """Returns the groups of cells of one run; the cells of a group share one deployment.
+
+    The systems' groups are interleaved, so drift in the machine's speed affects them equally.
     """
+    topology, _, clients = part.partition("-grid-")
 
     def groups_of(system):
-        def cell(experiment, topology, size, *load, **fault):
+        def cell(experiment, size, *load, **fault):
             return Cell(experiment, system, topology, min(size, vector_count), *load, **fault)
 
-        yield [Cell("operations", system)]
-        yield [cell(name, "single", profile.size) for name in ("ingestion", "search")]
-        baseline = cell("faults", "cluster", profile.fault_size)
-        faults = [baseline] + [
-            replace(baseline, fault=fault, repetition=number + 1)
-            for fault in FAULTS
-            for number in range(profile.repetitions)
-        ]
-        # Elasticity comes last, because it changes the cluster for good.
-        changes = [*faults, cell("elasticity", "cluster", profile.fault_size)]
-        cluster = [cell(name, "cluster", profile.cluster_size) for name in ("ingestion", "search")]
-        # Loading takes minutes, so reuse the search experiment's cluster if possible.
-        yield from [cluster + changes] if baseline.size == cluster[0].size else [cluster, changes]
-        for topology, load in itertools.product(grid_topologies, GRID):
-            yield [cell("ingestion", topology, profile.grid_size, *load)]
+        if part == "operations":
+            return [[Cell("operations", system)]]
+        if part == "single":
+            return [[cell(name, profile.size) for name in ("ingestion", "search")]]
+        if part == "cluster":
+            cells = [cell(name, profile.cluster_size) for name in ("ingestion", "search", "faults")]
+            faults = itertools.product(FAULTS, range(1, profile.repetitions + 1))
+            cells += [replace(cells[-1], fault=fault, repetition=n) for fault, n in faults]
+            # Elasticity comes last, because it changes the cluster for good.
+            return [[*cells, cell("elasticity", profile.cluster_size)]]
+        loads = [cell("ingestion", profile.grid_size, int(clients), n) for n in _GRID_BATCHES]
+        return [[load] for load in loads if load.is_in_grid]
 
-    def selected(cell):
-        if cell.experiment == "ingestion" and cell.load not in loads:
-            return False
-        return cell.experiment in experiments and (
-            cell.experiment == "operations" or cell.topology in topologies
-        )
-
-    groups, seen = [], set()
-    for group in itertools.chain.from_iterable(zip(*map(groups_of, systems))):
-        if cells := [cell for cell in group if selected(cell) and cell not in seen]:
-            groups.append(cells)
-            seen.update(cells)
-    return groups
+    groups = itertools.chain.from_iterable(zip(*map(groups_of, systems)))
+    selected = ([cell for cell in group if cell.experiment in experiments] for group in groups)
+    return list(filter(None, selected))

@@ -1,11 +1,10 @@
-"""Reads, writes and merges results.json, which holds a benchmark run's settings and outcomes.
+"""Reads and writes results files.
 
-A "cell" (plan.Cell) is one benchmark case: one experiment on one database system with one set of
-parameters. A "comparison" is the group of cells that the report compares with each other: the same
-experiment, topology and load on all systems.
+A file has "runs", with the date, commit and settings of each, and "cells", each of which names its
+run. A run is named PEER-PART. The harness writes a file for each run, and the documentation has one
+file with all published runs.
 """
 
-import collections
 import dataclasses
 import datetime
 import json
@@ -13,9 +12,12 @@ import os
 
 from bench.harness import BenchError
 
-FORMAT = 1
-# Settings that the report states once for all cells, so merged runs must agree on them.
-_SHARED_SETTINGS = ("data", "target", "machine", "external", "helm_values")
+from . import plan
+
+FORMAT = 2
+# The statuses of cells that are not measured again. The others are "pending", "skipped", "failed"
+# and "disturbed".
+FINISHED = ("ok", "too slow")
 
 
 def read(path):
@@ -29,88 +31,79 @@ def read(path):
     return document
 
 
-def run_of(document, cell):
-    """Returns the "date", "commit" and "settings" of the run that measured `cell`."""
-    return cell.get("run") or {name: document[name] for name in ("date", "commit", "settings")}
+def peer_of(run):
+    return run.partition("-")[0]
 
 
-def _comparisons(document):
-    """Returns the cells of `document`, grouped by comparison."""
-    groups = collections.defaultdict(dict)
-    for key, cell in document["cells"].items():
-        name = tuple(cell[f] for f in ("experiment", "topology", "clients", "batch"))
-        groups[name][key] = cell | {"run": run_of(document, cell)}
-    return groups
-
-
-def merge(older, newer):
-    """Merges the results of two runs. A finished comparison in `newer` replaces the one in `older`.
-
-    All cells of a comparison must come from the same run, because machines differ in speed. A
-    comparison in `newer` counts as finished if:
-    - none of its cells failed or is pending, and
-    - it measured every system that the same comparison in `older` measured.
-
-    Raises BenchError if the runs differ in _SHARED_SETTINGS or `newer` finished no comparison.
-    """
-
-    def measured_systems(cells):
-        return {cell["system"] for cell in cells.values() if cell["status"] == "ok"}
-
-    for name in _SHARED_SETTINGS:
-        if (old := older["settings"].get(name)) != (new := newer["settings"].get(name)):
-            raise BenchError(f"cannot merge the runs: {name} was {old}, not {new}")
-    groups = _comparisons(older)
-    finished = {
-        name: cells
-        for name, cells in _comparisons(newer).items()
-        if all(cell["status"] in ("ok", "skipped") for cell in cells.values())
-        and measured_systems(cells) >= measured_systems(groups.get(name, {}))
+def combine(documents):
+    """Returns one document with all runs. A run replaces an earlier one of the same name whole."""
+    sources = {run: document for document in documents for run in document["runs"]}
+    return {
+        "format": FORMAT,
+        "runs": {run: document["runs"][run] for run, document in sources.items()},
+        "cells": {
+            key: cell
+            for run, document in sources.items()
+            for key, cell in document["cells"].items()
+            if cell["run"] == run
+        },
     }
-    if not finished:
-        raise BenchError("nothing to merge: no experiment was finished on all systems")
-    cells = {key: cell for group in (groups | finished).values() for key, cell in group.items()}
-    return newer | {"cells": cells}
+
+
+def check_complete(document):
+    """Raises BenchError unless every run has the outcome of each experiment on both systems.
+
+    A failure is an outcome once it has happened twice.
+    """
+    for run in document["runs"]:
+        peer, _, part = run.partition("-")
+        if peer == "vectron":
+            raise BenchError(f"{run} has no peer")
+        cells = {key: cell for key, cell in document["cells"].items() if cell["run"] == run}
+        for key, cell in cells.items():
+            failed_again = cell["status"] == "failed" and cell["earlier_failures"]
+            if cell["status"] not in FINISHED and not failed_again:
+                raise BenchError(f"{key}: {cell['status']}: {cell['reason']}")
+        measured = {(cell["experiment"], cell["system"]) for cell in cells.values()}
+        for group in plan.plan(plan.Profile(), 1, part, ("vectron", peer)):
+            for cell in group:
+                if (cell.experiment, cell.system) not in measured:
+                    raise BenchError(f"{run} lacks {cell.experiment} on {cell.system}")
 
 
 class Results:
-    """The results file of the current run.
+    """The results file of one run, RUN.json in `directory`.
 
     The file is replaced atomically after each cell, so a crash or a full disk loses only that cell.
     With `resume`, the run continues an existing file, and BenchError is raised if `settings`
-    differs from the stored settings. Otherwise, an existing file is renamed to
-    results.TIMESTAMP.json.
+    differs from the stored settings. Otherwise, an existing file is renamed to RUN.TIMESTAMP.old.
     """
 
-    def __init__(self, path, settings, resume, commit=None):
-        self._path = path
-        self.document = {
-            "format": FORMAT,
-            "date": str(datetime.date.today()),
-            "commit": commit,
-            "settings": settings,
-            "cells": {},
-        }
+    def __init__(self, directory, run, settings, resume, commit=None):
+        self._path = path = directory / f"{run}.json"
+        self._run = run
+        about = {"date": str(datetime.date.today()), "commit": commit, "settings": settings}
+        self.document = {"format": FORMAT, "runs": {run: about}, "cells": {}}
         if path.exists() and resume:
             self.document = read(path)
             for name, value in settings.items():
-                if (stored := self.document["settings"].get(name)) != value:
+                if (stored := self.document["runs"][run]["settings"].get(name)) != value:
                     raise BenchError(f"cannot resume {path}: {name} was {stored}, not {value}")
         elif path.exists():
-            path.replace(path.with_suffix(f".{path.stat().st_mtime_ns}.json"))
+            path.replace(path.with_suffix(f".{path.stat().st_mtime_ns}.old"))
 
     def status(self, cell):
-        """Returns "ok", "failed", "skipped" or "pending"."""
-        return self.document["cells"].get(cell.key, {}).get("status", "pending")
+        return self.document["cells"].get(f"{self._run}/{cell.key}", {}).get("status", "pending")
 
     def record(self, cells, status, **fields):
         for cell in cells:
-            previous = self.document["cells"].get(cell.key, {})
+            key = f"{self._run}/{cell.key}"
+            previous = self.document["cells"].get(key, {})
             failures = previous.get("earlier_failures", [])
             if previous.get("status") == "failed":
                 failures.append(previous["reason"])
-            outcome = {"status": status, "earlier_failures": failures}
-            self.document["cells"][cell.key] = dataclasses.asdict(cell) | outcome | fields
+            outcome = {"run": self._run, "status": status, "earlier_failures": failures}
+            self.document["cells"][key] = dataclasses.asdict(cell) | outcome | fields
         temporary = self._path.with_suffix(".tmp")
         with open(temporary, "w") as file:
             json.dump(self.document, file, allow_nan=False)

@@ -7,6 +7,7 @@ access through a driver (a client for that system).
 
 import contextlib
 import errno
+import functools
 import math
 import shutil
 import signal
@@ -17,8 +18,9 @@ from tqdm import tqdm
 
 from bench.harness import BenchError, MissingDependency
 
-from . import drivers
+from . import disturbance, drivers
 from .experiments import elasticity, faults, ingestion, operations, search
+from .results import FINISHED
 from .util import wait_for
 
 _FREE_BYTES_MIN = 256 * 2**20
@@ -26,6 +28,10 @@ _FREE_BYTES_MIN = 256 * 2**20
 
 class _Abort(BaseException):
     """Aborts a cell. Derives from BaseException so that the interrupted code cannot swallow it."""
+
+
+class _TooSlow(BenchError):
+    """A load of the grid did not finish in the time that the profile allows."""
 
 
 @contextlib.contextmanager
@@ -49,7 +55,8 @@ class Runner:
     """Runs cells in the main thread; `deployment_for(cell)` returns an unstarted Deployment.
 
     If a cell fails, the failure is recorded and the next cell gets a new deployment. If a
-    deployment fails to start, the remaining cells of its group get the same outcome.
+    deployment fails to start, the remaining cells of its group get the same outcome. A cell that
+    other work disturbed is measured again.
 
     `charts` maps each system to its Helm chart. `quantized` lists the systems that use vector
     quantization. `find_bench()` returns the path of vectron-bench.
@@ -70,11 +77,15 @@ class Runner:
         self._deployment = None
         self._driver = None
         self._schema_driver = None
+        self._configuration = None  # of the system, after the last measurement
+        self._is_damaged = False  # whether the deployment did not recover from a fault
 
-    def run(self, groups, time_limit_s=math.inf):
-        """Measures unfinished cells until the time limit. Raises OSError if the disk is full."""
-        deadline = time.monotonic() + time_limit_s
-        groups = [[c for c in group if self._results.status(c) != "ok"] for group in groups]
+    def run(self, groups, deadline=math.inf):
+        """Measures unfinished cells until the time.monotonic() `deadline`.
+
+        Raises OSError if the disk is full.
+        """
+        groups = [[c for c in group if self._results.status(c) not in FINISHED] for group in groups]
         cells = [cell for group in groups for cell in group]
         self._results.record(cells, "pending", reason="the run ended before these cells")
         with tqdm(total=len(cells), unit="cell", disable=None) as bar:
@@ -93,18 +104,13 @@ class Runner:
             if self._disk_is_full():
                 raise OSError(errno.ENOSPC, "the disk is full", str(self._directory))
             bar.set_description(cell.key)
-            outcome = start_failure or self._attempt(
-                cell, min(deadline, started + self._profile.cell_timeout)
-            )
-            if outcome["status"] != "ok":
+            outcome = start_failure or self._outcome(cell, deadline)
+            if outcome["status"] not in ("ok", "disturbed"):
                 if self._driver is None:
                     start_failure = outcome
                 self._tear_down()  # Frees disk space, which recording the outcome may need.
                 if time.monotonic() >= deadline:
                     return
-            elif outcome["result"].get("healed") is False:
-                # The cluster did not recover from an injected fault, so it cannot be reused.
-                self._tear_down()
             seconds = time.monotonic() - started
             self._results.record([cell], **outcome, wall_s=seconds)
             bar.write(
@@ -112,13 +118,19 @@ class Runner:
             )
             bar.update()
 
-    def _attempt(self, cell, deadline):
+    def _outcome(self, cell, deadline):
         try:
-            with _watchdog(lambda: self._find_problem(deadline)):
-                result = self._measure(cell)
-            if problem := self._find_problem():
-                raise BenchError(problem)
-            return {"status": "ok", **result}
+            result = disturbance.repeat(
+                functools.partial(self._attempt, cell, deadline),
+                self._profile.attempts,
+                lambda: self._deployment.pids(),
+            )
+            about = {"configuration": self._configuration} if cell.size else {}
+            return {"status": "ok", **about, "result": result}
+        except disturbance.Disturbed as error:
+            return {"status": "disturbed", "reason": str(error)}
+        except _TooSlow as error:
+            return {"status": "too slow", "reason": str(error)}
         except MissingDependency as error:
             return {"status": "skipped", "reason": str(error)}
         except (_Abort, Exception) as error:
@@ -127,6 +139,26 @@ class Runner:
             # Prefer reporting the root cause, such as a server crash, over the request's error.
             return {"status": "failed", "reason": self._find_problem() or str(error) or repr(error)}
 
+    def _attempt(self, cell, deadline, attempt):
+        # Only a fault can be repeated on the same deployment, and only if the cluster has healed.
+        if self._is_damaged or (attempt and cell.experiment != "faults"):
+            self._tear_down()
+        timeout_s = self._profile.grid_timeout if cell.is_in_grid else self._profile.cell_timeout
+        expiry = time.monotonic() + timeout_s
+        try:
+            with _watchdog(lambda: self._find_problem(min(deadline, expiry))):
+                result = self._measure(cell, attempt)
+        except _Abort:
+            # A load that is under way, on servers that are alive, is slow rather than broken.
+            is_working = self._driver and not self._find_problem()
+            if cell.is_in_grid and is_working and time.monotonic() > expiry:
+                raise _TooSlow(f"not indexed after {timeout_s:,g} s") from None
+            raise
+        if problem := self._find_problem():
+            raise BenchError(problem)
+        self._is_damaged = result.get("healed") is False
+        return result
+
     def _disk_is_full(self):
         return shutil.disk_usage(self._directory).free < _FREE_BYTES_MIN
 
@@ -134,12 +166,12 @@ class Runner:
         if self._disk_is_full():
             return "the disk is full"
         if time.monotonic() > deadline:
-            return f"timed out after {self._profile.cell_timeout:g} s (--cell-timeout)"
+            return "timed out (see --cell-timeout)"
         return self._deployment and self._deployment.describe_crash()
 
-    def _measure(self, cell):
+    def _measure(self, cell, attempt):
         if cell.experiment == "operations":
-            return {"result": operations.measure(self._charts[cell.system])}
+            return operations.measure(self._charts[cell.system])
         self._deployment = self._deployment or self._deployment_for(cell)
         self._deployment.require(cell)
         if self._driver is None:
@@ -161,10 +193,12 @@ class Runner:
         elif cell.experiment == "faults":
             # The fault experiment sends its schema changes to a second collection.
             self._schema_driver = self._schema_driver or self._create_collection(cell)
+            clients = self._driver, self._schema_driver
             result = faults.measure(
-                self._deployment, self._driver, self._schema_driver, self._data, cell, self._profile
+                self._deployment, *clients, self._data, cell, self._profile, attempt
             )
-        return {"configuration": self._driver.configuration(), "result": result}
+        self._configuration = self._driver.configuration()
+        return result
 
     def _deploy(self, cell):
         self._cleanup.callback(self._deployment.close)
@@ -187,6 +221,7 @@ class Runner:
 
     def _tear_down(self):
         self._deployment = self._driver = self._schema_driver = None
+        self._is_damaged = False
         try:
             self._cleanup.close()
         except BenchError as error:

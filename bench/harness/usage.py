@@ -51,11 +51,15 @@ class Usage:
         self._memory = memory
         self._children = children
         self.result = None
-        self._processes = [psutil.Process(pid) for pid in pids]
+        self.follow(pids)
         self._cpu_s = {}
         self._peak_bytes = 0
         self._stopped = threading.Event()
         self._thread = threading.Thread(target=self._sample_until_stopped, daemon=True)
+
+    def follow(self, pids):
+        """Sets the servers' processes. All CPU time of one that is added meanwhile is counted."""
+        self._processes = [psutil.Process(pid) for pid in pids]
 
     def __enter__(self):
         self._before = self._counters()

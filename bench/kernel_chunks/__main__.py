@@ -87,8 +87,10 @@ def positive(text):
     return int(text)
 
 
-def positives(text):
-    return [positive(each) for each in text.split(",")]
+def memory_limits(text):
+    for each in (limits := text.split(",")):
+        positive(each.removesuffix("%"))
+    return limits
 
 
 def phase_list(text):
@@ -162,10 +164,10 @@ def parse_arguments(argv):
     add("--rounds", type=positive, default=3, help="rounds of searches (%(default)s)")
     add("--trickle-seconds", type=positive, default=480, help="one edit each (%(default)s)")
     add(
-        "--memory-limits-mib",
-        type=positives,
+        "--memory-limits",
+        type=memory_limits,
         default="6000,3000,1500,750",
-        help="for the limit phase, which needs root (%(default)s)",
+        help="for the limit phase, which needs root: in MiB, or in %% of the data (%(default)s)",
     )
     add("--collections", type=positive, default=2000, help="for the idle phase (%(default)s)")
     add(

@@ -64,6 +64,11 @@ class Passages:
         with open(self.directory / "payloads.jsonl", encoding="utf-8") as file:
             yield from map(json.loads, itertools.islice(file, self.rows))
 
+    def size_bytes(self):
+        """Returns the size of the vectors as floats, and of the payloads as JSON."""
+        with open(self.directory / "payloads.jsonl", "rb") as file:
+            return self.vectors.size * 4 + sum(map(len, itertools.islice(file, self.rows)))
+
     def points(self):
         return map(Point, itertools.count(), self.vectors, self.payloads())
 

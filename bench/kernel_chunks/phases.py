@@ -8,6 +8,7 @@ import json
 import shutil
 import statistics
 import subprocess
+import threading
 import time
 import zlib
 
@@ -21,7 +22,7 @@ from .vectron_engine import VectronEngine
 
 # In the order in which they run. Those that change the data come last.
 PHASES = ("load", "search", "restart", "limit", "recall", "trickle", "backup", "split", "idle")
-PEER_PHASES = ("load", "search", "restart")
+PEER_PHASES = ("load", "search", "restart", "limit")
 _START_TIMEOUT_S = 1800
 _SLOWDOWN_MAX = 3
 _RECALLS = (0.9, 0.95, 0.97, 0.99)
@@ -121,8 +122,13 @@ class Day:
         search = self.workload.searches["hybrid" if engine.has_keywords else "related"][0]
         request = engine.prepare(search)
         begin = engine.start(launcher)
+
+        def answer():
+            engine.check_running()
+            return [engine.search(request)]
+
         [ids] = wait_until(
-            lambda: [engine.search(request)],
+            answer,
             f"the first answer of {engine.name}",
             _START_TIMEOUT_S,
             interval_s=0.005,
@@ -170,9 +176,15 @@ class Day:
             engine.wait_idle()
 
     def _limit(self):
-        limits = sorted(self.arguments.memory_limits_mib, reverse=True)
+        limits = {}  # in MiB, by the name of the step
+        for text in self.arguments.memory_limits:
+            if text.endswith("%"):
+                share_bytes = self.workload.passages.size_bytes() * int(text[:-1]) // 100
+                limits[f"limit {text}"] = max(1, share_bytes >> 20)
+            else:
+                limits[f"limit {text} MiB"] = int(text)
         try:
-            with measures.memory_cgroup(limits[0]):
+            with measures.memory_cgroup(max(limits.values())):
                 pass
         except MissingDependency as error:
             self.skipped["limit"] = str(error)
@@ -183,24 +195,29 @@ class Day:
         for engine in self.engines:
             unlimited = self._search_within(engine, None)
             self._record(engine, "no limit", unlimited)
-            smallest = None
-            for mib in limits:
+            smallest, failure = None, None
+            for step, mib in sorted(limits.items(), key=lambda limit: -limit[1]):
                 try:
-                    figures = self._search_within(engine, mib)
+                    figures = failure or self._search_within(engine, mib)
                 except EXPECTED_ERRORS as error:
-                    self._record(engine, f"limit {mib} MiB", {"failed": str(error)})
-                    break
-                slowdown = max(figures[f"{k}_p50_ms"] / unlimited[f"{k}_p50_ms"] for k in KINDS)
-                self._record(engine, f"limit {mib} MiB", figures | {"worst_slowdown": slowdown})
-                if slowdown <= _SLOWDOWN_MAX:
-                    smallest = mib << 20
+                    print_status(str(error))
+                    # The rest is the server's log. A smaller limit is not tried.
+                    figures = failure = {"failed": str(error).partition("\n")[0].rstrip(":")}
+                if not failure:
+                    medians = [name for name in unlimited if name.endswith("_p50_ms")]
+                    figures["worst_slowdown"] = max(figures[m] / unlimited[m] for m in medians)
+                    if figures["worst_slowdown"] <= _SLOWDOWN_MAX:
+                        smallest = mib << 20
+                self._record(engine, step, figures | {"limit_bytes": mib << 20})
             self._record(engine, f"within {_SLOWDOWN_MAX}x", {"smallest_limit_bytes": smallest})
 
     def _search_within(self, engine, mib):
         """Measures searches with `mib` of memory and page cache, or without a limit if it is None.
 
-        No query is sent twice, because the pages that a few repeated queries need fit in any cache.
+        An engine that thrashes instead of exiting is killed after _START_TIMEOUT_S.
         """
+        mib = mib and mib + (engine.host_bytes >> 20)
+        watchdog = threading.Timer(_START_TIMEOUT_S, engine.kill)
         read_files = ["find", engine.data_dir, "-type", "f", "-exec", "cat", "{}", "+"]
         # Vectron splits shards to suit its memory limit, which must not affect later measurements.
         with _changes_discarded(engine.data_dir), measures.memory_cgroup(mib) as launcher:
@@ -209,21 +226,41 @@ class Day:
                 # within leaves the page cache as full as the limit allows.
                 measures.evict_from_page_cache(engine.data_dir)
                 subprocess.run([*launcher, *read_files], stdout=subprocess.DEVNULL, check=True)
+                watchdog.start()
                 self._serve(engine, launcher)
                 engine.wait_idle(_START_TIMEOUT_S)
-                for half in range(2):  # The first half warms the caches.
-                    runs = {
-                        kind: _run_searches(engine, searches[2 * i + half :: 2 * len(KINDS)])
-                        for i, (kind, searches) in enumerate(self.workload.searches.items())
-                    }
+                runs = self._search_once(engine)
                 figures = {f"{kind}_p50_ms": run["p50_ms"] for kind, run in runs.items()}
                 figures["recall"] = statistics.mean(run["recall"] for run in runs.values())
                 figures["memory_bytes"] = engine.memory_bytes()
                 if isinstance(engine, VectronEngine):
                     figures["shards"] = engine.shard_count()
                 return figures
+            except EXPECTED_ERRORS:
+                if watchdog.finished.is_set():
+                    raise BenchError(f"not finished after {_START_TIMEOUT_S} s") from None
+                raise
             finally:
+                watchdog.cancel()
                 engine.kill()
+
+    def _search_once(self, engine):
+        """Times searches of each kind, or with --recall only dense ones, after others as a warm-up.
+
+        No timed query has been sent before, because the pages that a few repeated queries need fit
+        in any cache. The effort is chosen anew, because a memory limit may change the index.
+        """
+        searches = self.workload.searches
+        if recall := self.arguments.recall:
+            seen, new = (searches["dense"][half::2][: self.arguments.queries] for half in range(2))
+            return {"dense": _run_searches(engine, new, **_match_recall(engine, seen, recall))}
+        kinds = [kind for kind in KINDS if engine.has_keywords or searches[kind][0].text is None]
+        for half in range(2):
+            runs = {
+                kind: _run_searches(engine, searches[kind][2 * i + half :: 2 * len(KINDS)])
+                for i, kind in enumerate(kinds)
+            }
+        return runs
 
     def _trickle(self):
         has_backups = "backup" in self.arguments.phases

@@ -150,7 +150,9 @@ class VectronEngine(Engine):
         about = json.loads(subprocess.check_output([self.binary, "version", "--json"]))
         return {
             "version": f"{about['version']} (commit `{about['revision'][:8]}`)",
-            "index": json.dumps(self.dense_config) if self.dense_config else "default settings",
+            "index": json.dumps(self.dense_config)
+            if self.dense_config
+            else "default index settings",
         }
 
     def efforts(self, ef):

@@ -13,9 +13,9 @@ import numpy as np
 import psutil
 import pytest
 
-from bench.compare import drivers, plan
-from bench.compare.experiments import faults, ingestion, operations
-from bench.compare.results import Results, merge
+from bench.compare import disturbance, drivers, plan, runner
+from bench.compare.experiments import faults, ingestion, operations, search
+from bench.compare.results import Results, check_complete, combine
 from bench.harness import BenchError, RequestError, dataset, measures
 from bench.harness.load import Load, Sample, summarize
 from bench.harness.usage import CORES, Usage, generator_limited
@@ -125,11 +125,11 @@ def test_only_the_control_fault_hits_the_leader(fault, victim):
 
 
 def test_a_rerun_keeps_the_record_of_an_earlier_failure(tmp_path):
-    results, cell = Results(tmp_path / "results.json", {}, False), plan.Cell("faults", "vectron")
+    results, cell = Results(tmp_path, "a-b", {}, False), plan.Cell("faults", "vectron")
     results.record([cell], "failed", reason="crashed")
     results.record([cell], "pending")
     results.record([cell], "ok")
-    assert results.document["cells"][cell.key]["earlier_failures"] == ["crashed"]
+    assert results.document["cells"][f"a-b/{cell.key}"]["earlier_failures"] == ["crashed"]
 
 
 def test_workload_detects_stale_reads_and_lost_writes():
@@ -219,63 +219,137 @@ def test_malformed_data_is_rejected(tmp_path, name, words, message):
         dataset.load_texmex(tmp_path, 5)
 
 
-def test_full_plan_alternates_systems_and_uses_the_actual_data_set_size():
-    systems = ["vectron", "milvus"]
-    groups = plan.plan(
-        plan.PROFILES["full"], 7000, systems, plan.EXPERIMENTS, plan.TOPOLOGIES, plan.TOPOLOGIES
-    )
-    assert [group[0].system for group in groups] == systems * (len(groups) // 2)
-    cells = [cell for group in groups for cell in group if cell.system == "milvus"]
-    assert len({cell.key for cell in cells}) == len(cells) == 18 + 2 + 16 + 1 + 1
-    assert {cell.size for cell in cells if cell.experiment != "operations"} == {7000}
+def test_release_runs_alternate_systems_and_cover_the_grid_at_a_million_vectors():
+    systems, loads = ["vectron", "milvus"], []
+    for part in set(plan.PARTS) - {"operations"}:
+        groups = plan.plan(plan.PROFILES["release"], 10**7, part, systems)
+        assert [group[0].system for group in groups] == systems * (len(groups) // 2)
+        cells = [cell for group in groups for cell in group if cell.system == "milvus"]
+        assert {cell.size for cell in cells} == {10**6}
+        loads += [cell.key for cell in cells if cell.experiment == "ingestion"]
+    assert len(set(loads)) == len(loads) == 2 * 3 * 3
+
+
+def test_plan_uses_the_actual_data_set_size():
+    groups = plan.plan(plan.PROFILES["full"], 7000, "single-grid-8", ["vectron"])
+    assert [cell.key for (cell,) in groups] == [
+        "ingestion-vectron-single-7000-8x100",
+        "ingestion-vectron-single-7000-8x5000",
+    ]
 
 
 def test_results_of_different_settings_are_never_mixed(tmp_path):
-    path, cell = tmp_path / "results.json", plan.Cell("search", "vectron")
-    Results(path, {"data": "a"}, resume=False).record([cell], "ok")
-    assert Results(path, {"data": "a"}, resume=True).status(cell) == "ok"
+    run, cell = (tmp_path, "milvus-single"), plan.Cell("search", "vectron")
+    Results(*run, {"data": "a"}, resume=False).record([cell], "ok")
+    assert Results(*run, {"data": "a"}, resume=True).status(cell) == "ok"
     with pytest.raises(BenchError, match="data was a, not b"):
-        Results(path, {"data": "b"}, resume=True)
-    assert Results(path, {"data": "b"}, resume=False).status(cell) == "pending"
-    assert cell.key in next(tmp_path.glob("results.*.json")).read_text()
+        Results(*run, {"data": "b"}, resume=True)
+    assert Results(*run, {"data": "b"}, resume=False).status(cell) == "pending"
+    assert cell.key in next(tmp_path.glob("milvus-single.*.old")).read_text()
 
 
-def test_plan_includes_only_the_selected_ingestion_workloads():
-    """The workload "1x100" has one client and a batch size of 100."""
-    groups = plan.plan(
-        plan.PROFILES["full"], 7000, ["vectron"], ["ingestion"], ["single"], ["single"], ["1x100"]
-    )
-    assert [cell.key for (cell,) in groups] == ["ingestion-vectron-single-7000-1x100"]
+def make_run(directory, peer, size, experiments=plan.EXPERIMENTS):
+    results = Results(directory, f"{peer}-single", {"size": size}, resume=False)
+    for group in plan.plan(plan.Profile(), size, "single", ["vectron", peer], experiments):
+        results.record(group, "ok")
+    return results
 
 
-def make_run(path, date, statuses_by_clients, data="a"):
-    results = Results(path / f"{date}.json", {"data": data}, resume=False)
-    for clients, statuses in statuses_by_clients.items():
-        for system, status in zip(("vectron", "milvus"), statuses.split()):
-            results.record([plan.Cell("ingestion", system, clients=clients)], status)
-    return results.document | {"date": date}
-
-
-def test_merged_results_compare_systems_only_within_one_run(tmp_path):
-    older = make_run(tmp_path, "old", dict.fromkeys(range(1, 6), "ok ok"))
-    newer = make_run(
-        tmp_path,
-        "new",
-        {1: "ok ok", 2: "ok pending", 3: "ok skipped", 4: "ok", 6: "ok ok", 7: "ok failed"},
-    )
-    merged = merge(merge(older, newer), make_run(tmp_path, "newest", {8: "ok ok"}))
-    dates = {1: "new", 2: "old", 3: "old", 4: "old", 5: "old", 6: "new", 8: "newest"}
-    assert sorted((c["clients"], c["run"]["date"]) for c in merged["cells"].values()) == sorted(
-        [*dates.items()] * 2
+def test_a_run_replaces_all_of_its_own_results_and_no_others(tmp_path):
+    runs = [("milvus", 100), ("qdrant", 100), ("milvus", 200)]
+    combined = combine([make_run(tmp_path, *run).document for run in runs])
+    sizes = {"milvus-single": 200, "qdrant-single": 100}
+    assert {name: run["settings"]["size"] for name, run in combined["runs"].items()} == sizes
+    assert sorted((c["run"], c["size"]) for c in combined["cells"].values()) == sorted(
+        [*sizes.items()] * 4
     )
 
 
-def test_merge_rejects_different_data_sets_and_unfinished_runs(tmp_path):
-    older = make_run(tmp_path, "old", {1: "ok ok"})
-    with pytest.raises(BenchError, match="data was a, not b"):
-        merge(older, make_run(tmp_path, "new", {1: "ok ok"}, data="b"))
-    with pytest.raises(BenchError, match="nothing to merge"):
-        merge(older, make_run(tmp_path, "new", {1: "ok pending"}))
+def test_only_complete_runs_can_be_published(tmp_path):
+    with pytest.raises(BenchError, match="lacks search"):
+        check_complete(make_run(tmp_path, "milvus", 100, ["ingestion"]).document)
+    results, cell = make_run(tmp_path, "milvus", 100), plan.Cell("search", "milvus", "single", 100)
+    for status in ("pending", "skipped", "disturbed", "failed"):
+        results.record([cell], status, reason="why")
+        with pytest.raises(BenchError, match=f"{status}: why"):
+            check_complete(results.document)
+    for status in ("failed", "too slow", "ok"):
+        results.record([cell], status, reason="why")
+        check_complete(results.document)
+
+
+BUSY, QUIET = {"machine_busy": True}, {"machine_busy": False}
+
+
+@pytest.fixture
+def run_cells(tmp_path, monkeypatch):
+    """Runs cells on mock servers. Returns their records, and how often servers were started."""
+    monkeypatch.setattr(disturbance, "_wait_until_quiet", lambda pids: None)
+    driver = mock.Mock(**{"configuration.return_value": {}})
+    monkeypatch.setattr(drivers, "find", lambda system: lambda *_: driver)
+    monkeypatch.setattr(ingestion, "measure", lambda *_: QUIET)
+
+    def run(cells, **options):
+        server = mock.Mock(**{"describe_crash.return_value": None})
+        results = Results(tmp_path, "milvus-cluster", {}, resume=True)
+        runner.Runner(
+            profile=plan.Profile(attempts=3, **options),
+            data=mock.Mock(),
+            results=results,
+            deployment_for=lambda cell: server,
+            charts={},
+            directory=tmp_path,
+            quantized=[],
+            find_bench=None,
+        ).run([cells])
+        return list(results.document["cells"].values()), server.start.call_count
+
+    return run
+
+
+def test_a_disturbed_load_is_repeated_on_new_servers_and_then_by_a_resumed_run(
+    run_cells, monkeypatch
+):
+    monkeypatch.setattr(ingestion, "measure", mock.Mock(side_effect=[BUSY] * 4 + [QUIET]))
+    cells = [plan.Cell("ingestion", "milvus", size=1)]
+    (record,), starts = run_cells(cells)
+    assert (record["status"], starts) == ("disturbed", 3) and "result" not in record
+    (record,), starts = run_cells(cells)
+    assert (record["result"], starts) == (QUIET | {"attempts": 2}, 2)
+
+
+def test_a_disturbed_fault_is_repeated_unless_it_lost_writes(run_cells, monkeypatch):
+    outcomes = [BUSY, BUSY | {"healed": False}, QUIET, BUSY | {"lost_writes": 1}]
+    monkeypatch.setattr(faults, "measure", mock.Mock(side_effect=outcomes))
+    cells = [plan.Cell("faults", "milvus", size=1, fault=fault) for fault in ("data", "pause")]
+    (first, second), starts = run_cells(cells)
+    assert (first["result"]["attempts"], second["result"]["lost_writes"], starts) == (3, 1, 2)
+
+
+def test_a_slow_load_of_the_grid_is_an_outcome_that_is_not_measured_again(run_cells, monkeypatch):
+    monkeypatch.setattr(ingestion, "measure", lambda *_: time.sleep(600))
+    for expected_starts in (1, 0):
+        cells = [plan.Cell("ingestion", "milvus", size=1, clients=1)]
+        (record,), starts = run_cells(cells, grid_timeout=0.1)
+        assert (record["status"], starts) == ("too slow", expected_starts)
+
+
+@pytest.mark.parametrize("takes_disk_space", [False, True])
+def test_disk_is_measured_during_the_searches_unless_optimizing_would_add_to_it(
+    monkeypatch, takes_disk_space
+):
+    searching, measured = threading.Event(), threading.Event()
+
+    def disk_bytes():
+        size = 200 if searching.wait(0.1 if takes_disk_space else 60) else 100
+        measured.set()
+        return size
+
+    monkeypatch.setattr(search, "_search", lambda *_: {"overlapped": measured.wait(60)})
+    driver = mock.Mock(optimizing_takes_disk_space=takes_disk_space, optimize=searching.set)
+    cell, profile = plan.Cell("search", "milvus"), plan.Profile(disk_delay_seconds=0.01)
+    result = search.measure(mock.Mock(disk_bytes=disk_bytes), driver, None, cell, profile, None)
+    assert result["overlapped"] and result["disk_bytes"] == (100 if takes_disk_space else 200)
 
 
 def test_resources_in_kubernetes_manifests_are_counted():

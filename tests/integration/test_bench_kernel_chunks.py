@@ -1,5 +1,6 @@
 """Runs the kernel-chunks benchmark on a tiny made-up source tree, without an embedding model."""
 
+import contextlib
 import io
 import json
 import random
@@ -82,20 +83,29 @@ def test_recall_targets_are_compared_with_fixed_efforts(bench):
         assert figures[f"{kind} at recall 0.99"]["target_recall"] >= 0.9
 
 
-def test_searches_at_a_matched_recall_are_published(bench, tmp_path):
-    result = bench("--phases=load,search,restart", "--ivf=vectron", "--recall=0.99")
+def test_searches_at_a_matched_recall_are_published(bench, tmp_path, monkeypatch):
+    @contextlib.contextmanager
+    def fatal_below_100_mib(mib):
+        # The benchmark's own command, which reads the files, is not affected.
+        yield ["sh", "-c", '[ "$0" = find ]'] if mib and mib < 100 else []
+
+    monkeypatch.setattr(measures, "memory_cgroup", fatal_below_100_mib)
+    phases = "--phases=load,search,restart,limit", "--memory-limits=25%,100"
+    result = bench(*phases, "--ivf=vectron", "--recall=0.99", "--queries=100")
     ours = result["engines"]["vectron"]
+    assert ours["limit 100 MiB"]["recall"] > 0.9 and "exited" in ours["limit 25%"]["failed"]
     assert ours["search, dense"]["recall"] >= 0.99 and ours["search, dense"]["effort"]["hnsw_ef"]
     (tmp_path / "docs" / "comparison").mkdir(parents=True)
     for name in ("README.md", "docs/comparison.md"):
         shutil.copy(ROOT / name, tmp_path / name)
     with pytest.raises(BenchError, match="complete run"):
-        publish_passages([result], tmp_path)
+        publish_passages(result, tmp_path)
 
     ours["load"]["elapsed_s"] = 2
     milvus = {"system": ours["system"], "load": {"elapsed_s": 1}}
-    publish_passages([result, result | {"engines": {"milvus": milvus}}], tmp_path)
+    publish_passages(result | {"engines": {"vectron": ours, "milvus": milvus}}, tmp_path)
     assert "| Seconds to load and index | 2 | **1** |" in (tmp_path / "README.md").read_text()
+    assert "a quarter of the data | cannot serve | – |" in (tmp_path / "README.md").read_text()
     assert str(tmp_path) not in (tmp_path / "docs/comparison/passages.json").read_text()
 
 

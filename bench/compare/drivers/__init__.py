@@ -68,6 +68,7 @@ class Driver(abc.ABC):
     rebalances_itself = True
     steps_before_growth = ()  # what an operator must have done, besides starting the new nodes
     survives_pause = True  # If not, a paused node is replaced instead of resumed.
+    optimizing_takes_disk_space = False  # If so, disk space is measured before `optimize`.
 
     def __init__(self, nodes, options):
         self.options = options
@@ -112,7 +113,8 @@ class Driver(abc.ABC):
     def configuration(self):
         """Describes the server version and the index, consistency, durability and replica settings.
 
-        The benchmark report shows this description.
+        "synced" says whether a write is synced to disk before it is acknowledged. The benchmark
+        report shows this description.
         """
 
     @abc.abstractmethod

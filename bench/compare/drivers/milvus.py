@@ -36,6 +36,7 @@ class MilvusDriver(Driver):
     survives_pause = False  # A query node exits when it finds that its lease has expired.
     # In this version, a collection with several replicas is never balanced (Milvus issue 30982).
     rebalances_itself = False
+    optimizing_takes_disk_space = True  # The segments that it merges are deleted much later.
 
     def _send(self, method, request, timeout_s):
         return _decode(method, self.rpc(f"/{_SERVICE.full_name}/{method}", request, timeout_s))
@@ -55,7 +56,8 @@ class MilvusDriver(Driver):
             "version": self._call("GetVersion").version.removeprefix("v"),
             "index": "HNSW M={M} efConstruction={efConstruction}, float32".format(**_HNSW),
             "consistency": "Bounded for searches, Strong for reads by id",
-            "durability": "appended to the message queue (one copy)",
+            "durability": "appended to the message queue (one copy), no fsync",
+            "synced": False,
             "replicas": self.options.replicas,
         }
 

@@ -35,7 +35,9 @@ class QdrantDriver(Driver):
             "index": f"HNSW M={hnsw['m']} efConstruction={hnsw['ef_construct']}, "
             + ("8-bit codes" if self.options.quantized else "float32"),
             "consistency": "quorum for writes and reads by id, one replica for searches",
-            "durability": "WAL flushed and applied (wait=true)",
+            # With wait=true, each replica's update worker calls msync on its WAL before it applies.
+            "durability": "WAL synced and applied on a quorum (wait=true)",
+            "synced": True,
             "replicas": self.options.replicas,
         }
 

@@ -24,6 +24,7 @@ class VectronDriver(Driver):
             "index": f"HNSW M={hnsw.m} efConstruction={hnsw.ef_construction}, 8-bit codes",
             "consistency": "linearizable",
             "durability": "Raft log fsynced on a quorum",
+            "synced": True,
             "replicas": self.options.replicas,
         }
 

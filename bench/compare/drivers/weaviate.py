@@ -34,6 +34,7 @@ class WeaviateDriver(Driver):
             + ("RQ codes" if index.get("rq", {}).get("enabled") else "float32"),
             "consistency": "QUORUM for writes and reads by id, ONE for searches",
             "durability": "WAL written on a quorum, no fsync",
+            "synced": False,
             "replicas": self.options.replicas,
         }
 

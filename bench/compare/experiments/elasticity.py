@@ -5,6 +5,7 @@ import math
 import time
 
 from bench.harness.load import Load, check, summarize
+from bench.harness.usage import Usage
 
 from ..drivers import ADMIN_TIMEOUT_S
 from ..util import wait_for
@@ -69,10 +70,12 @@ def measure(deployment, driver, data, cell, profile):
     old_nodes = set(wait_for("the placement", driver.placement))
     workload = Workload(driver, None, data, first_id=cell.size)
     steps = [*driver.steps_before_growth, "start the new nodes"]
-    with workload.running(dict.fromkeys(KINDS, profile.fault_rate), time.monotonic()) as loads:
+    rates = dict.fromkeys(KINDS, profile.fault_rate)
+    with Usage(deployment.pids()) as usage, workload.running(rates, time.monotonic()) as loads:
         time.sleep(profile.stable_seconds)
         started = time.monotonic()
         new_nodes = deployment.grow()
+        usage.follow(deployment.pids())
         if not driver.rebalances_itself:
             steps += _move_replicas(driver, len(old_nodes) + len(new_nodes))
         settled = _wait_until_settled(driver, old_nodes, profile.settle_seconds)
@@ -85,8 +88,9 @@ def measure(deployment, driver, data, cell, profile):
         "steps": steps,
         "rebalanced_s": settled - started if new_size else None,
         "data_share": new_size / sum(sizes.values()),
-        "load_share": _load_share(deployment, driver, workload, new_nodes, profile.cluster_queries),
+        "load_share": _load_share(deployment, driver, workload, new_nodes, profile.queries),
         "kinds": {kind: _summarize(samples[kind], started, end) for kind in KINDS},
         "stale_reads": sum(bool(sample.response) for sample in samples["read"]),
         **workload.verify(cell.size),
+        **usage.result,
     }

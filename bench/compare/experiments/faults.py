@@ -17,7 +17,7 @@ KINDS = ("write", "search", "read", "schema")
 _SCHEMA_RATE_MAX = 1
 REQUEST_TIMEOUT_S = 2
 _WRITE_BATCH = 20  # large enough to touch all three shards with probability above 0.999
-_IDS_PER_CELL = 10**7  # each benchmark case (plan.Cell) writes to its own id range of this size
+_IDS_PER_CELL = 10**7  # each attempt at a plan.Cell writes to its own id range of this size
 # Seconds from the start of the load to the fault. One request of each kind is scheduled at 1 s, so
 # every kind is tried 20 ms after the fault.
 _FAULT_AT_S = 0.98
@@ -188,7 +188,7 @@ def _heal(deployment, driver, fault, victim, timeout_s):
         return False
 
 
-def measure(deployment, driver, schema_driver, data, cell, profile):
+def measure(deployment, driver, schema_driver, data, cell, profile, attempt):
     """Measures one repetition of `cell.fault` and brings the victim back.
 
     Schema changes go to a separate collection, through `schema_driver`. Changing the schema of the
@@ -204,7 +204,7 @@ def measure(deployment, driver, schema_driver, data, cell, profile):
     driver.connect([endpoint])
     schema_driver.connect([endpoint])
     kinds = ("none", *FAULTS)
-    number = cell.repetition * len(kinds) + kinds.index(cell.fault)
+    number = (cell.repetition * len(kinds) + kinds.index(cell.fault)) * profile.attempts + attempt
     workload = Workload(driver, schema_driver, data, cell.size + number * _IDS_PER_CELL)
     wait_for("a first read", lambda: driver.existing_ids([0], REQUEST_TIMEOUT_S))
 

@@ -4,12 +4,15 @@ import dataclasses
 import functools
 import itertools
 import math
+import threading
 
 from bench.harness import BenchError, K, RequestError
 from bench.harness.load import summarize
 from bench.harness.measures import smallest_ef
 from bench.harness.replay import replay
 from bench.harness.usage import Usage
+
+from .. import disturbance
 
 RATES = (100, 500, 1000)
 RECALL_TARGETS = (0.95, 0.99)
@@ -40,15 +43,37 @@ def _best_round(rounds, recall):
 
 
 def measure(deployment, driver, data, cell, profile, vectron_bench):
-    """Searches the loaded collection in open and closed loops.
+    """Searches the collection that has just been loaded, in open and closed loops.
 
+    Meanwhile, measures how much disk space a cluster keeps once it has had time to clean up.
     `vectron_bench` is the path of the program that sends the searches.
     """
-    if cell.topology == "single":
-        query_count, seconds = profile.queries, profile.rate_seconds
-    else:
-        query_count, seconds = profile.cluster_queries, profile.cluster_rate_seconds
-    truth = [set(row) for row in data.truth(cell.size, query_count).tolist()]
+    disk = {}
+
+    def measure_disk():
+        disk.update(disk_bytes=deployment.disk_bytes(), disk_delay_s=profile.disk_delay_seconds)
+
+    timer = threading.Timer(profile.disk_delay_seconds, measure_disk)
+    if cell.topology != "cluster" or not deployment.pids():
+        timer.cancel()
+    timer.start()
+    try:
+        if driver.optimizing_takes_disk_space:
+            timer.join()
+        driver.optimize()
+        result = _search(deployment, driver, data, cell, profile, vectron_bench)
+        timer.join()
+    except disturbance.Disturbed:
+        driver.set_ef(None)  # The next cells use this deployment.
+        raise
+    finally:
+        timer.cancel()
+    return result | disk
+
+
+def _search(deployment, driver, data, cell, profile, vectron_bench):
+    seconds = profile.rate_seconds
+    truth = [set(row) for row in data.truth(cell.size, profile.queries).tolist()]
     total = len(truth)
     sample_count = min(total, _SAMPLE_QUERIES)
     requests_by_ef = {}
@@ -85,6 +110,9 @@ def measure(deployment, driver, data, cell, profile, vectron_bench):
             result["generator_limited"] = True
         return result
 
+    def timed(*arguments):
+        return disturbance.repeat(lambda _: run(*arguments), profile.attempts, deployment.pids)
+
     @functools.cache
     def one_pass(ef, count):
         return run(ef, count)
@@ -96,7 +124,6 @@ def measure(deployment, driver, data, cell, profile, vectron_bench):
             ef = ef + ef // 10 if ef < _EF_MAX else None
         return ef
 
-    driver.optimize()
     run(None, sample_count)  # warm-up
     efs, unreached = {"default": None}, []
     for target in RECALL_TARGETS:
@@ -113,10 +140,10 @@ def measure(deployment, driver, data, cell, profile, vectron_bench):
     closed_loops = {ef: [] for ef in passes}
     for rate, offered_ef in itertools.product(RATES, open_loops):
         count = min(_REQUESTS_MAX, math.ceil(rate * seconds))
-        open_loops[offered_ef].append(run(offered_ef, count, rate))
+        open_loops[offered_ef].append(timed(offered_ef, count, rate))
         for ef, first in passes.items():
             count = math.ceil(first["qps"] * min(_ROUND_S_MAX, seconds / 10))
-            closed_loops[ef].append(run(ef, max(_ROUND_REQUESTS_MIN, count)))
+            closed_loops[ef].append(timed(ef, max(_ROUND_REQUESTS_MIN, count)))
     driver.set_ef(None)
     best = {ef: _best_round(closed_loops[ef], passes[ef]["recall"]) for ef in passes}
     return {

@@ -33,6 +33,11 @@ def write_html(document, path):
 
 def publish(document, root):
     """Rewrites the marked parts of the README and the comparison's pages, the plots and results.json."""
+    # After its first line, a reason has a server's log, with the paths of the measuring machine.
+    for cell in document["cells"].values():
+        cell["earlier_failures"] = [text.partition("\n")[0] for text in cell["earlier_failures"]]
+        if "reason" in cell:
+            cell["reason"] = cell["reason"].partition("\n")[0]
     images = {}
 
     def link(name, png):
@@ -55,9 +60,9 @@ def publish(document, root):
     (directory / "results.json").write_text(json.dumps(document) + "\n")
 
 
-def publish_passages(results, root):
-    """Like `publish`, for a list of results of `bench/run kernel_chunks`."""
-    result = passages.publishable(results)
+def publish_passages(result, root):
+    """Like `publish`, for a result of `bench/run kernel_chunks`."""
+    result = passages.publishable(result)
     _replace_marked(root / "README.md", "passage results", passages.readme(result))
     _replace_marked(root / "docs/comparison.md", "passage results", passages.overview(result))
     (root / "docs/comparison/passages.json").write_text(json.dumps(result) + "\n")

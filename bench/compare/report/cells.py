@@ -7,6 +7,7 @@ import collections
 import math
 
 from .. import SYSTEMS
+from ..results import peer_of
 
 FAULT_NAMES = {
     "none": "no fault",
@@ -16,13 +17,13 @@ FAULT_NAMES = {
 }
 
 
-def successful_cells(document, experiment):
-    """Returns an experiment's successful cells in presentation order."""
+def select_cells(document, experiment, status="ok"):
+    """Returns an experiment's cells that have `status`, in presentation order."""
     return sorted(
         (
             c
             for c in document["cells"].values()
-            if c["experiment"] == experiment and c["status"] == "ok"
+            if c["experiment"] == experiment and c["status"] == status
         ),
         key=lambda c: (
             c["topology"] != "single",
@@ -30,6 +31,7 @@ def successful_cells(document, experiment):
             c["clients"],
             c["batch"],
             list(FAULT_NAMES).index(c["fault"]),
+            SYSTEMS.index(peer_of(c["run"])),
             SYSTEMS.index(c["system"]),
         ),
     )
@@ -44,6 +46,20 @@ def group_by(cells, key):
 
 def system(cell):
     return cell["system"].title()
+
+
+def peer(cell):
+    """Returns the system that Vectron was compared with in the cell's run."""
+    return peer_of(cell["run"]).title()
+
+
+def peers(cells):
+    present = set(map(peer, cells))
+    return [name.title() for name in SYSTEMS if name.title() in present]
+
+
+def settings_of(document, cell):
+    return document["runs"][cell["run"]]["settings"]
 
 
 def system_and_version(cell):
@@ -85,6 +101,21 @@ def disruption_s(cell, rate, *kinds):
     return max(cell["result"]["kinds"][kind]["disrupted"] for kind in kinds) / rate
 
 
+def fastest_closed_loop(cell, recall):
+    """Returns the closed loop with the most searches per second at `recall` or above, or None."""
+    result = cell["result"]
+    runs = [*result["curve"], *(runs["closed_loop"] for runs in result["settings"].values())]
+    reaching = [run for run in runs if run["recall"] >= recall]
+    return max(reaching, key=lambda run: (not run["failed"], run["qps"]), default=None)
+
+
+def fastest_open_loops(cell, recall):
+    """Returns the open loop with the lowest p99 for each rate, of the efs that reach `recall`."""
+    settings = cell["result"]["settings"].values()
+    reaching = [runs["open_loop"] for runs in settings if runs["closed_loop"]["recall"] >= recall]
+    return [min(runs, key=lambda run: run["p99_ms"] or math.inf) for runs in zip(*reaching)]
+
+
 def searches_per_cpu_s(run):
     """Returns successful searches per second of server CPU time; None for remote servers.
 
@@ -100,7 +131,7 @@ def layouts(cells):
     `cells` belong to the "operations" experiment, which renders each system's Helm chart. A chart
     that was also rendered with each server role in its own pods yields a second deployment.
     """
-    for cell in cells:
+    for *_, cell in group_by(cells, system).values():  # Every run counts Vectron's resources.
         result = cell["result"]
         yield system(cell), cell, result
         if result["separate_roles"]:

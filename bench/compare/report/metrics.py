@@ -7,15 +7,29 @@ import math
 import statistics
 from dataclasses import dataclass
 
+from ..experiments.search import RECALL_TARGETS
 from ..plan import REFERENCE_LOAD
-from ..results import run_of
-from .cells import disruption_s, fault, group_by, nodes, recovery_s, scale, successful_cells, system
+from .cells import (
+    disruption_s,
+    fastest_closed_loop,
+    fastest_open_loops,
+    fault,
+    group_by,
+    nodes,
+    peer,
+    recovery_s,
+    scale,
+    select_cells,
+    settings_of,
+    system,
+)
 
 _DATA_KINDS = ("write", "search", "read")
 _INGESTION_HEADLINES = {
     ("acknowledged_s", "single"): "Seconds to acknowledge the load, one node",
     ("indexed_s", "single"): "Seconds to load and index, one node",
-    ("disk_bytes", "cluster"): "Disk in MB, three nodes",
+    ("acknowledged_s", "cluster"): "Seconds to acknowledge the load, three nodes",
+    ("disk_bytes", "cluster"): "Disk in MB when indexing ends, three nodes",
 }
 
 
@@ -27,14 +41,37 @@ class Metric:
     runs: list  # the results that `value` was computed from
     headline: str | None = None  # the title of the summary's row that may show this metric
     higher_is_better: bool = False
+    text: str | None = None  # what a table shows instead of `value`
+
+
+@dataclass(frozen=True)
+class Pair:
+    """One metric of Vectron and of a peer, from the same run. One that is missing is None."""
+
+    ours: Metric | None
+    theirs: Metric | None
 
     @property
-    def system(self):
-        return system(self.cell)
+    def first(self):
+        return self.ours or self.theirs
+
+    @property
+    def ratio(self):
+        """Vectron's value over the peer's, or None if there is no such number."""
+        if self.ours and self.theirs and self.ours.value < math.inf > self.theirs.value > 0:
+            return self.ours.value / self.theirs.value
+        return None
+
+    @property
+    def winner(self):
+        if not (self.ours and self.theirs) or self.ours.value == self.theirs.value:
+            return None
+        is_higher = self.ours.value > self.theirs.value
+        return self.ours if is_higher == self.ours.higher_is_better else self.theirs
 
 
 def metrics(document):
-    """Returns a dict that maps each title to a list with one Metric per system."""
+    """Returns {title: {peer: Pair}}. A title belongs to one part, and so to one run per peer."""
     found = [
         *_ingestion(document),
         *_search(document),
@@ -42,17 +79,17 @@ def metrics(document):
         *_elasticity(document),
         *_operations(document),
     ]
-    return group_by(found, lambda metric: metric.title)
-
-
-def vectron_loses(group):
-    scores = {m.system: m.value if m.higher_is_better else -m.value for m in group}
-    return "Vectron" in scores and scores["Vectron"] < max(scores.values())
+    rows = {}
+    for (title, name), group in group_by(found, lambda m: (m.title, peer(m.cell))).items():
+        by_side = {metric.cell["system"] == "vectron": metric for metric in group}
+        rows.setdefault(title, {})[name] = Pair(by_side.get(True), by_side.get(False))
+    return rows
 
 
 def _ingestion(document):
-    for cell in successful_cells(document, "ingestion"):
-        run = cell["result"]
+    too_slow = select_cells(document, "ingestion", "too slow")
+    for cell in select_cells(document, "ingestion") + too_slow:
+        run = cell.get("result")
         reference = (cell["clients"], cell["batch"]) == REFERENCE_LOAD
         figures = [
             ("Seconds to the last acknowledgement", "acknowledged_s", 1),
@@ -62,53 +99,57 @@ def _ingestion(document):
             figures += [
                 ("CPU seconds to load and index", "server_cpu_s", 1),
                 ("Peak memory, MB", "peak_memory_bytes", 1e6),
-                ("Disk, MB", "disk_bytes", 1e6),
+                ("Disk when indexing ends, MB", "disk_bytes", 1e6),
             ]
-        for title, field, unit in figures:
-            yield Metric(
-                f"{title} ({scale(cell)}, {cell['clients']} client{'s' * (cell['clients'] > 1)}, "
-                f"batches of {cell['batch']:,})",
-                cell,
-                run[field] / unit,
-                [run],
-                _INGESTION_HEADLINES.get((field, cell["topology"])) if reference else None,
-            )
+        load = (
+            f"{cell['clients']} client{'s' * (cell['clients'] > 1)}, batches of {cell['batch']:,}"
+        )
+        for name, field, unit in figures:
+            title = f"{name} ({scale(cell)}, {load})"
+            if run:
+                headline = (
+                    _INGESTION_HEADLINES.get((field, cell["topology"])) if reference else None
+                )
+                yield Metric(title, cell, run[field] / unit, [run], headline)
+            elif field == "indexed_s":  # It may have acknowledged the load in time.
+                yield Metric(title, cell, math.inf, [], text=cell["reason"])
 
 
 def _search(document):
-    for cell in successful_cells(document, "search"):
-        for recall, runs in cell["result"]["settings"].items():
-            if recall == "default":
-                # Each system's default settings give a different recall, so the speeds are not
-                # comparable.
-                continue
+    for cell in select_cells(document, "search"):
+        if disk_bytes := cell["result"].get("disk_bytes"):
+            title = f"Disk in MB {cell['result']['disk_delay_s'] / 60:.3g} minutes after indexing"
+            headline = f"{title}, {nodes(cell)}"
+            yield Metric(f"{title} ({scale(cell)})", cell, disk_bytes / 1e6, [], headline)
+        for recall in RECALL_TARGETS:
             suffix = f"recall ≥ {recall} ({scale(cell)})"
-            run = runs["closed_loop"]
-            yield Metric(
-                f"Searches/s at {suffix}",
-                cell,
-                run["qps"],
-                [run],
-                f"Searches/s at 95% recall, {nodes(cell)}" if recall == "0.95" else None,
-                higher_is_better=True,
-            )
-            for run in runs["open_loop"]:
-                is_headline = (recall, run["rate"], cell["topology"]) == ("0.95", 100, "cluster")
+            if run := fastest_closed_loop(cell, recall):
                 yield Metric(
-                    f"p99 in ms at {run['rate']:,} QPS and {suffix}",
+                    f"Searches/s at {suffix}",
+                    cell,
+                    run["qps"],
+                    [run],
+                    f"Searches/s at 95% recall, {nodes(cell)}" if recall == 0.95 else None,
+                    higher_is_better=True,
+                )
+            for run in fastest_open_loops(cell, recall):
+                title = f"p99 in ms at {run['rate']:,} searches/s"
+                is_headline = (recall, cell["topology"]) == (0.95, "cluster")
+                yield Metric(
+                    f"{title} and {suffix}",
                     cell,
                     run["p99_ms"] or math.inf,
                     [run],
-                    "p99 in ms at 100 searches/s, three nodes" if is_headline else None,
+                    f"{title}, three nodes" if is_headline else None,
                 )
 
 
 def _faults(document):
-    cells = [cell for cell in successful_cells(document, "faults") if cell["fault"] != "none"]
-    for group in group_by(cells, lambda c: (scale(c), fault(c), system(c))).values():
+    cells = [cell for cell in select_cells(document, "faults") if cell["fault"] != "none"]
+    for group in group_by(cells, lambda c: (c["run"], fault(c), system(c))).values():
         cell, runs = group[0], [cell["result"] for cell in group]
         prefix = fault(cell).capitalize()
-        rate = run_of(document, cell)["settings"]["fault_rate"]
+        rate = settings_of(document, cell)["fault_rate"]
         yield Metric(
             f"{prefix}: median seconds of disruption ({scale(cell)})",
             cell,
@@ -135,7 +176,7 @@ def _faults(document):
 
 
 def _elasticity(document):
-    for cell in successful_cells(document, "elasticity"):
+    for cell in select_cells(document, "elasticity"):
         run = cell["result"]
         title = "Steps to grow from three nodes to five"
         yield Metric(title, cell, len(run["steps"]), [], title)
@@ -149,7 +190,7 @@ def _elasticity(document):
 
 
 def _operations(document):
-    for cell in successful_cells(document, "operations"):
+    for cell in select_cells(document, "operations"):
         result = cell["result"]
         title = "Kubernetes pods for high availability"
         yield Metric(title, cell, result["pods"], [], title)

@@ -2,7 +2,7 @@
 
 from bench.harness import BenchError
 
-from .tables import format_number, mark_best, table
+from .tables import format_number, mark_best, table, wrap
 
 _NAMES = {"lancedb": "LanceDB"}
 _SEARCHES = {
@@ -36,50 +36,77 @@ _ROWS = [
 ]
 
 
-def publishable(results):
-    """Merges runs, without the paths of their machine. A later run's steps replace an earlier one's.
+_QUARTER = "limit 25%"
+# Under a memory limit, the effort is chosen on other queries than those that are timed.
+_RECALL_TOLERANCE = 0.02
 
-    Raises BenchError if a run failed, or if they do not compare several systems on the same data.
+
+def publishable(result):
+    """Returns `result` without the paths of its machine.
+
+    Raises BenchError if the run failed, or if it did not load and compare several systems.
     """
-    merged = {key: results[-1][key] for key in ("date", "machine", "rows", "dimension")}
-    merged["options"] = {key: results[-1]["options"][key] for key in ("recall", "queries")}
-    engines = merged["engines"] = {}
-    for result in results:
-        if "error" in result or any(result[key] != merged[key] for key in ("machine", "rows")):
-            raise BenchError("a run failed, or the runs differ in their machine or size")
-        for name, steps in result["engines"].items():
-            engines.setdefault(name, {}).update(steps)
+    engines = result["engines"]
     is_loaded = all("system" in steps for steps in engines.values())
-    if not (merged["options"]["recall"] and len(engines) > 1 and is_loaded):
+    if "error" in result or not (result["options"]["recall"] and len(engines) > 1 and is_loaded):
         raise BenchError("only a complete run of `make compare-passages` can be published")
-    return merged
+    options = {key: result["options"][key] for key in ("recall", "queries")}
+    kept = {key: result[key] for key in ("date", "machine", "rows", "dimension")}
+    return kept | {"options": options, "engines": engines}
 
 
 def _name(engine):
     return _NAMES.get(engine, engine.title())
 
 
+def _quarter_row(result):
+    """Returns the title and the cells of the row for a quarter of the data's size as memory."""
+    texts, values = [], []
+    for steps in result["engines"].values():
+        step = steps.get(_QUARTER, {})
+        median_ms, recall = step.get("dense_p50_ms"), step.get("recall", 0)
+        text = "cannot serve" if "failed" in step else format_number(median_ms)
+        texts.append(text + (f" at recall {recall:.2f}" if median_ms else ""))
+        values.append(
+            median_ms if recall >= result["options"]["recall"] - _RECALL_TOLERANCE else None
+        )
+    limit = next(s[_QUARTER] for s in result["engines"].values() if _QUARTER in s)["limit_bytes"]
+    title = f"Median ms, dense search, in {limit / 1e6:,.0f} MB of memory, a quarter of the data"
+    return title, mark_best(texts, values, min)
+
+
 def _figures(result, rows):
     lines = []
     for title, step, figure, unit, _ in rows:
         values = [engine.get(step, {}).get(figure) for engine in result["engines"].values()]
-        cells = mark_best([format_number(value, unit) for value in values], values, min)
-        corner = {f"{result['rows']:,} passages, {result['dimension']} dimensions": title}
-        lines.append(corner | dict(zip(map(_name, result["engines"]), cells)))
-    return table(lines)
+        lines.append((title, mark_best([format_number(v, unit) for v in values], values, min)))
+    if any(_QUARTER in steps for steps in result["engines"].values()):
+        lines.append(_quarter_row(result))
+    corner = f"{result['rows']:,} passages, {result['dimension']} dimensions"
+    names = list(map(_name, result["engines"]))
+    return table([{corner: title} | dict(zip(names, cells)) for title, cells in lines])
 
 
 def readme(result):
-    return _figures(result, [row for row in _ROWS if row[-1]])
+    versions = (
+        f"{_name(n)} {steps['system']['version']}" for n, steps in result["engines"].items()
+    )
+    legend = (
+        f"The best figure of a row is bold; all are from one run. Versions: {', '.join(versions)}."
+    )
+    return f"{_figures(result, [row for row in _ROWS if row[-1]])}\n\n{wrap(legend)}"
 
 
 def overview(result):
     def recall(search):
-        return f"{search['recall']:.3f}" if search else "–"
+        if not search:
+            return "–"
+        name, effort = next(iter(search.get("effort", {None: None}).items()))
+        return f"{search['recall']:.3f}" + (f" ({name} {effort})" if name else "")
 
     engines = {_name(name): steps for name, steps in result["engines"].items()}
     recalls = [
-        {"Recall": title.capitalize()}
+        {"Recall (effort)": title.capitalize()}
         | {name: recall(steps.get(f"search, {kind}")) for name, steps in engines.items()}
         for kind, title in _SEARCHES.items()
     ]

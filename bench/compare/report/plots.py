@@ -1,7 +1,8 @@
 """The report's plots.
 
 Each public function takes the cells of one experiment and returns a PNG. A cell is one benchmark
-case: its parameters (such as the system and the dataset size) and its result.
+case: its parameters (such as the system and the dataset size) and its result. A panel compares
+only figures of one run, or ratios.
 """
 
 import io
@@ -10,14 +11,18 @@ from matplotlib import ticker
 from matplotlib.figure import Figure
 
 from ..experiments.faults import KINDS, REQUEST_TIMEOUT_S
+from ..experiments.search import RECALL_TARGETS
 from .cells import (
     clients_and_batch,
+    fastest_open_loops,
     fault,
     group_by,
     layouts,
+    nodes,
+    peer,
+    peers,
     recovery_s,
     scale,
-    searches_per_cpu_s,
     system,
     system_and_version,
 )
@@ -61,88 +66,64 @@ def _png(figure):
 
 
 def ingestion(cells):
-    """Plots a row for each scale and version of Vectron: the grid may mix runs."""
-
-    def workload(cell):
-        return scale(cell), clients_and_batch(cell)
-
-    versions = {
-        workload(c): f", {system_and_version(c)}" for c in cells if c["system"] == "vectron"
-    }
-    scales = group_by(cells, lambda cell: scale(cell) + versions.get(workload(cell), ""))
-    figure, axes = _grid(len(scales), 2, 2.6)
+    """Plots Vectron's time over each peer's, for each load that both finished."""
+    scales = group_by(cells, scale)
+    figure, axes = _grid(len(scales), 2, 2.4)
     for row, (title, group) in zip(axes, scales.items()):
-        loads, systems = list(group_by(group, clients_and_batch)), list(group_by(group, system))
-        width = 0.8 / len(systems)
+        loads, names = list(group_by(group, clients_and_batch)), peers(group)
+        pairs = group_by(group, lambda cell: (clients_and_batch(cell), peer(cell)))
+        width = 0.8 / len(names)
         for panel, phase in zip(row, ("acknowledged", "indexed")):
-            for cell in group:
-                center = loads.index(clients_and_batch(cell))
-                x = center - 0.4 + width * (systems.index(system(cell)) + 0.5)
-                rate = cell["size"] / cell["result"][f"{phase}_s"]
-                panel.bar(x, rate, width, color=_COLOURS[cell["system"]], label=system(cell))
+            for (load, name), pair in pairs.items():
+                if len(pair) == 2:
+                    ours, theirs = (cell["result"][f"{phase}_s"] for cell in pair)
+                    x = loads.index(load) - 0.4 + width * (names.index(name) + 0.5)
+                    panel.bar(x, ours / theirs - 1, width, bottom=1, **_style(pair[1]))
+            panel.axhline(1, color="black", linewidth=0.8)
             panel.set_xticks(range(len(loads)), [x.replace("× ", "×\n") for x in loads], fontsize=8)
             panel.set_title(f"{phase}: {title}", fontsize=10)
-            panel.set(xlabel="clients × batch size", ylabel="vectors/s")
-            panel.yaxis.set_major_formatter("{x:,.0f}")
+            panel.set_xlabel("clients × batch size")
+            _log_scale(panel, "Vectron's time / peer's", (1, 3))
+    return _png(figure)
+
+
+def _by_run(cells, draw):
+    """Calls `draw(panel, cell)` on a grid with a row for each topology and a column for each peer."""
+    rows, columns = list(group_by(cells, nodes)), peers(cells)
+    figure, axes = _grid(len(rows), len(columns), 2.4)
+    for cell in cells:
+        panel = axes[rows.index(nodes(cell)), columns.index(peer(cell))]
+        panel.set_title(f"{peer(cell)}: {scale(cell)}", fontsize=10)
+        draw(panel, cell)
+    for panel in axes.flat:
+        panel.set_visible(bool(panel.lines))
     return _png(figure)
 
 
 def throughput(cells):
-    """Plots only the searches per second by recall, for the README."""
-    scales = group_by(cells, scale)
-    figure, axes = _grid(1, len(scales))
-    for panel, (title, group) in zip(axes[0], scales.items()):
-        for cell in group:
-            curve = cell["result"]["curve"]
-            panel.plot(
-                [r["recall"] for r in curve], [r["qps"] for r in curve], "o-", **_style(cell)
-            )
-        panel.set(title=title, xlabel="recall@10", ylabel="searches/s")
-        panel.set_ylim(bottom=0)
-    return _png(figure)
+    def draw(panel, cell):
+        curve = cell["result"]["curve"]
+        panel.plot([r["recall"] for r in curve], [r["qps"] for r in curve], "o-", **_style(cell))
+        panel.update_datalim([(curve[0]["recall"], 0)])
+        panel.set(xlabel="recall@10", ylabel="searches/s")
 
-
-def recall_throughput(cells):
-    scales = group_by(cells, scale)
-    figure, axes = _grid(len(scales), 2, 2.8)
-    for (rate, efficiency), (title, group) in zip(axes, scales.items()):
-        for cell in group:
-            curve = cell["result"]["curve"]
-            recalls = [run["recall"] for run in curve]
-            rate.plot(recalls, [run["qps"] for run in curve], "o-", **_style(cell))
-            efficiency.plot(recalls, list(map(searches_per_cpu_s, curve)), "o-", **_style(cell))
-            for run in curve:
-                if run["generator_limited"]:
-                    rate.plot(
-                        run["recall"],
-                        run["qps"],
-                        "k^",
-                        fillstyle="none",
-                        markersize=11,
-                        label="limited by the load generator",
-                    )
-        for panel, label in ((rate, "searches/s, 8 clients"), (efficiency, "searches/CPU second")):
-            panel.set(title=title, xlabel="recall@10")
-            if any(y for line in panel.lines for y in line.get_ydata()):
-                _log_scale(panel, label)
-    return _png(figure)
+    return _by_run(cells, draw)
 
 
 def latency(cells):
-    scales = group_by(cells, scale)
-    titles = {"default": "default settings", "0.95": "recall ≥ 0.95", "0.99": "recall ≥ 0.99"}
-    figure, axes = _grid(len(scales), len(titles), sharex=True, sharey=True)
-    for row, (title, group) in zip(axes, scales.items()):
-        for panel, setting in zip(row, titles):
-            for cell in group:
-                runs = cell["result"]["settings"].get(setting, {}).get("open_loop", [])
-                for field, line in (("p50_ms", ".:"), ("p99_ms", "o-")):
-                    panel.plot(
-                        [r["rate"] for r in runs], [r[field] for r in runs], line, **_style(cell)
-                    )
-            panel.set(title=f"{title}\n{titles[setting]}", xlabel="offered searches/s")
-            _log_scale(panel, "p99 (solid), p50 (dotted), ms", (1,))
-    return _png(figure)
+    def draw(panel, cell):
+        runs = fastest_open_loops(cell, RECALL_TARGETS[0])
+        for field, line in (("p50_ms", ".:"), ("p99_ms", "o-")):
+            panel.plot([r["rate"] for r in runs], [r[field] for r in runs], line, **_style(cell))
+        panel.set_xlabel("offered searches/s")
+        _log_scale(panel, "p99 (solid), p50 (dotted), ms", (1, 3))
+
+    return _by_run(cells, draw)
+
+
+def _in_run(cell):
+    beside = f", beside {peer(cell)}" if system(cell) != peer(cell) else ""
+    return system_and_version(cell) + beside
 
 
 def _timelines(panel, cell, title, time_label):
@@ -175,8 +156,8 @@ def availability(cells):
 
     Each fault was tested several times. The plot shows the run whose recovery time is the median.
     """
-    systems, faults = group_by(cells, system_and_version), list(group_by(cells, fault))
-    figure, axes = _grid(len(systems), len(faults), 2.4, sharex="col", sharey=True)
+    systems, faults = group_by(cells, _in_run), list(group_by(cells, fault))
+    figure, axes = _grid(len(systems), len(faults), 2, sharex="col", sharey=True)
     for row, (name, group) in zip(axes, systems.items()):
         for title, runs in group_by(group, fault).items():
             panel = row[faults.index(title)]
@@ -186,9 +167,10 @@ def availability(cells):
 
 
 def elasticity(cells):
-    figure, axes = _grid(len(cells), 1, 2, sharey=True)
-    for panel, cell in zip(axes.flat, cells):
-        _timelines(panel, cell, system_and_version(cell), "seconds since the new nodes started")
+    runs = group_by(cells, peer)
+    figure, axes = _grid(len(runs), 2, 2, sharey=True)
+    for panel, cell in (each for row, run in zip(axes, runs.values()) for each in zip(row, run)):
+        _timelines(panel, cell, _in_run(cell), "seconds since the new nodes started")
         if seconds := cell["result"]["rebalanced_s"]:
             panel.axvspan(0, seconds, color="black", alpha=0.07, label="rebalancing")
     return _png(figure)

@@ -10,71 +10,70 @@ import math
 import statistics
 
 from .. import SYSTEMS
-from ..results import run_of
+from ..plan import REFERENCE_LOAD
 from . import plots
 from .cells import (
     clients_and_batch,
     fault,
     group_by,
     layouts,
+    peers,
     recovery_s,
     scale,
     searches_per_cpu_s,
-    successful_cells,
+    select_cells,
+    settings_of,
     system,
     system_and_version,
 )
-from .metrics import metrics, vectron_loses
-from .tables import footnote_marks, format_number, mark_best, table
+from .metrics import metrics
+from .tables import footnote_marks, format_number, table, wrap
 
 
-def _metric_table(rows, corner=""):
-    """Formats `rows`, which maps titles to one Metric per system."""
-    present = {metric.system for group in rows.values() for metric in group}
-    blank = {name.title(): "not run" for name in SYSTEMS if name.title() in present}
+def _format_pair(pair):
+    if pair is None:
+        return "–"
+    figures = " / ".join(
+        (m.text or format_number(m.value) + footnote_marks(*m.runs)) if m else "–"
+        for m in (pair.ours, pair.theirs)
+    )
+    bold = "**" if pair.ours and pair.winner is pair.ours else ""
+    if pair.ratio is None:
+        return f"{bold}{figures}{bold}"
+    return f"{bold}{float(f'{pair.ratio:.2g}'):g}×{bold} ({figures})"
 
-    def cells(group):
-        texts = [format_number(m.value) + footnote_marks(*m.runs) for m in group]
-        choose = max if group[0].higher_is_better else min
-        return zip((m.system for m in group), mark_best(texts, [m.value for m in group], choose))
 
-    return table([{corner: title} | blank | dict(cells(group)) for title, group in rows.items()])
+def _first_cell(pairs):
+    return next(iter(pairs.values())).first.cell
 
 
-def _configurations(cells):
-    configurations = {system_and_version(cell): cell["configuration"] for cell in cells}
+def _ratio_table(rows, corner=""):
+    """Formats `rows`, which maps titles to {peer: Pair}."""
+    names = peers(pair.first.cell for pairs in rows.values() for pair in pairs.values())
     return table(
         [
-            {
-                "System": name,
-                "Replicas": c["replicas"],
-                "Consistency": c["consistency"],
-                "Durability at acknowledgement": c["durability"],
-                "Index": c["index"],
-            }
-            for name, c in configurations.items()
+            {corner: title} | {f"Vectron / {name}": _format_pair(pairs.get(name)) for name in names}
+            for title, pairs in rows.items()
         ]
     )
 
 
-def _origin(document, cell):
-    run = run_of(document, cell)
-    return run["date"] + (f" at commit `{run['commit']}`" if run["commit"] else "")
+def _server_cells(document):
+    cells = [cell for cell in document["cells"].values() if "configuration" in cell]
+    return sorted(cells, key=lambda cell: SYSTEMS.index(cell["system"]))
 
 
-def _dates(document, cells):
-    """Returns a sentence that says when `cells` were measured, and at which of Vectron's commits.
-
-    If there are several runs, each is followed by the "clients × batch" settings measured in it.
-    """
-    by_date = group_by(cells, lambda cell: _origin(document, cell))
-    if len(by_date) == 1:
-        return f"Measured on {next(iter(by_date))}."
-    runs = (
-        f"{date} ({', '.join(group_by(by_date[date], clients_and_batch))})"
-        for date in sorted(by_date)
+def _conditions(run):
+    """Returns when, at which of Vectron's commits, where and on what data a run was measured."""
+    settings, data = run["settings"], run["settings"]["data"]
+    text = run["date"] + (f" at commit `{run['commit']}`" if run["commit"] else "")
+    text += (
+        f" ({settings['target']}, {settings['machine']}). Data: {html.escape(data['name'])}, "
+        f"{data['dimension']} dimensions, {data['queries']:,} queries."
     )
-    return f"Measured on {' and '.join(runs)}. Compare only figures of the same run."
+    if settings["external"]:
+        text += f" On external servers: {', '.join(settings['external'])}."
+    return f"{text} {run.get('note', '')}".strip()
 
 
 def _ingestion_rows(cells):
@@ -93,7 +92,6 @@ def _ingestion_rows(cells):
             "Peak memory, MB": format_number(run["peak_memory_bytes"], 1e6),
             "Disk, MB": format_number(run["disk_bytes"], 1e6),
             "Retries": run["retries"],
-            "Generator CPU, s": format_number(run["generator_cpu_s"]),
         }
 
 
@@ -116,9 +114,7 @@ def _search_rows(cells):
                     "p99, ms": format_number(run["p99_ms"] or math.inf),
                     "Recall@10": f"{run['recall']:.3f}",
                     "Failed": f"{run['failed']:,} / {run['requests']:,}",
-                    "Server cores": format_number(run["server_cpu_s"], run["seconds"]),
                     "Searches per CPU second": format_number(searches_per_cpu_s(run)),
-                    "Generator cores": f"{run['generator_cpu_s'] / run['seconds']:.2f}",
                 }
                 yield row
         for target in cell["result"]["unreached"]:
@@ -157,8 +153,6 @@ def _fault_rows(cells):
             "Lost writes": f"{sum(run['lost_writes'] or 0 for run in runs):,} / "
             f"{total(runs, 'acknowledged_writes'):,}"
             + (" (some unreadable)" if total(runs, "lost_writes") is None else ""),
-            "Server cores": format_number(total(runs, "server_cpu_s"), total(runs, "seconds")),
-            "Generator cores": f"{total(runs, 'generator_cpu_s') / total(runs, 'seconds'):.2f}",
         }
 
 
@@ -171,7 +165,7 @@ def _elasticity_rows(cells):
     for cell in cells:
         run, kinds = cell["result"], cell["result"]["kinds"]
         yield {
-            "System": system(cell),
+            "System": system(cell) + "‡" * bool(run.get("machine_busy")),
             "Steps": "; ".join(
                 step + (f" ({count} times)" if count > 1 else "")
                 for step, count in collections.Counter(run["steps"]).items()
@@ -219,6 +213,7 @@ def _missing_rows(document):
         experiments = group_by(cells, lambda c: f"{c['experiment']} ({c['topology']})")
         yield {
             "System": name,
+            "Runs": ", ".join(group_by(cells, lambda c: c["run"])),
             "Benchmark cases": ", ".join(
                 f"{len(group)} {title}" for title, group in experiments.items()
             ),
@@ -229,35 +224,41 @@ def _missing_rows(document):
 
 _EXPERIMENTS = {
     "ingestion": ("1. Ingestion", _ingestion_rows, [plots.ingestion]),
-    "search": ("2. Search", _search_rows, [plots.recall_throughput, plots.latency]),
+    "search": ("2. Search", _search_rows, [plots.throughput, plots.latency]),
     "faults": ("3. Fault tolerance", _fault_rows, [plots.availability]),
     "elasticity": ("4. Elasticity", _elasticity_rows, [plots.elasticity]),
     "operations": ("5. Operational complexity", _operations_rows, [plots.operations]),
 }
 
 
-def _headlines(document):
-    """Returns the summary's rows. If a row was measured at several sizes, it has the largest."""
-    rows = {}
-    for group in metrics(document).values():
-        if group[0].headline:
-            rows.setdefault(group[0].headline, group)
-    return rows
-
-
-def _summary_tables(rows):
-    """Returns a table for each size, largest first. They name Vectron's versions if those differ."""
-    # A count of Kubernetes resources has no size or version, and joins the table of the row before.
-    tables, conditions = {}, (0, "")
-    for title, group in rows.items():
-        if (cell := group[0].cell)["size"]:
-            conditions = cell["size"], system_and_version(cell)
-        tables.setdefault(conditions, {})[title] = group
-    has_versions = len({version for _, version in tables}) > 1
-    return "\n\n".join(
-        _metric_table(part, (f"{size:,} vectors" if size else "") + f", {version}" * has_versions)
-        for (size, version), part in sorted(tables.items(), reverse=True)
+def _summary(document):
+    """Returns a table of the headline figures for each size, and what is needed to read them."""
+    tables, size = {}, 0
+    for pairs in metrics(document).values():
+        if (first := next(iter(pairs.values())).first).headline:
+            # A count of Kubernetes resources has no size, and joins the table of the row before.
+            size = first.cell["size"] or size
+            tables.setdefault(size, {})[first.headline] = pairs
+    if not tables:
+        return "No headline figure was measured."
+    parts = [
+        _ratio_table(rows, f"{size:,} vectors" if size else "")
+        for size, rows in sorted(tables.items(), reverse=True)
+    ]
+    legend = (
+        "A cell has Vectron's figure over the peer's, both from one run, and is bold where Vectron's "
+        "is better."
     )
+    if cells := _server_cells(document):
+        synced = group_by([c for c in cells if c["configuration"]["synced"]], system)
+        others = [name for name in group_by(cells, system) if name not in synced]
+        for verb, names in (("sync", synced), ("do not sync", others)):
+            if names:
+                legend += (
+                    f" Systems that {verb} a write before acknowledging it: {', '.join(names)}."
+                )
+        legend += f" Versions: {', '.join(group_by(cells, system_and_version))}."
+    return "\n\n".join([*parts, wrap(legend)])
 
 
 def _image(plot, cells, image_url):
@@ -267,46 +268,31 @@ def _image(plot, cells, image_url):
 
 def readme(document, image_url):
     """Returns one plot and the headline figures. `image_url(name, png)` stores a plot."""
-    searches, rows = successful_cells(document, "search"), _headlines(document)
+    searches = select_cells(document, "search")
     parts = [_image(plots.throughput, searches, image_url)] if searches else []
-    return "\n\n".join([*parts, _summary_tables(rows) if rows else "Nothing was measured."])
+    return "\n\n".join([*parts, _summary(document)])
 
 
-def summary(document):
-    """Returns the table of headline figures and the conditions under which they were measured."""
-    if not (rows := _headlines(document)):
-        return "No headline figure was measured."
-    cells = [m.cell for group in rows.values() for m in group if "configuration" in m.cell]
-    if not cells:
-        return f"{_summary_tables(rows)}\n\nCounted from rendered Helm charts."
-    settings, data = document["settings"], document["settings"]["data"]
-    conditions = (
-        f"Measured on {' and '.join(sorted({_origin(document, c) for c in cells}))} "
-        f"({settings['target']}, {settings['machine']}). Data: {html.escape(data['name'])}, "
-        f"{data['dimension']} dimensions, {data['queries']:,} queries. A single node keeps one "
-        "replica, and a cluster keeps three."
-    )
-    if settings["external"]:
-        conditions += f" On external servers: {', '.join(settings['external'])}."
+def _runs_and_systems(document):
+    runs = group_by(document["runs"], lambda name: _conditions(document["runs"][name]))
+    lines = [f"- Measured on {text} Runs: {', '.join(names)}." for text, names in runs.items()]
     line = "- {}: {index}; {consistency}; at acknowledgement: {durability}."
-    lines = group_by(cells, lambda c: line.format(system_and_version(c), **c["configuration"]))
-    return "\n\n".join([_summary_tables(rows), conditions, "\n".join(lines)])
+    lines += group_by(
+        _server_cells(document), lambda c: line.format(system_and_version(c), **c["configuration"])
+    )
+    return "\n".join(lines)
 
 
-def _losses(document):
-    losses = {}
-    for title, group in metrics(document).items():
-        if vectron_loses(group):
-            commit = run_of(document, group[0].cell)["commit"]
-            losses[title if commit == document["commit"] else f"{title}, at `{commit}`"] = group
-    return losses
+def _is_in_grid(pairs):
+    cell = _first_cell(pairs)
+    return (cell["clients"], cell["batch"]) != REFERENCE_LOAD
 
 
 def _explanation(experiment, settings):
     """Returns what a reader needs to understand an experiment's plots."""
     load = "The load per second was {fault_rate} each of writes, searches and reads by id. "
     return {
-        "search": "The latency plot omits a percentile whose requests failed or timed out.",
+        "search": "Latency is at a recall of 0.95 or more. A percentile that timed out is omitted.",
         "faults": load + "A run ended after {stable_seconds:g} s without a failed or stalled "
         "request. One that had not recovered after {outage_seconds:g} s counts as a timeout.",
         "elasticity": load + "Rebalancing ended with the last move that {settle_seconds:g} s "
@@ -316,46 +302,50 @@ def _explanation(experiment, settings):
 
 def overview(document, image_url):
     """Returns the summary and the plots. `image_url(name, png)` stores a plot and returns its URL."""
-    parts = [summary(document)]
-    if losses := _losses(document):
-        parts += ["### Where Vectron loses", _metric_table(losses)]
-    for experiment, (title, rows, plotters) in _EXPERIMENTS.items():
+    parts = [_summary(document), _runs_and_systems(document)]
+    rows = metrics(document)
+    grid = {title: pairs for title, pairs in rows.items() if _is_in_grid(pairs)}
+    losses = {
+        title: pairs
+        for title, pairs in rows.items()
+        if title not in grid and any(p.theirs and p.winner is p.theirs for p in pairs.values())
+    }
+    if losses:
+        parts += ["### Where Vectron loses", _ratio_table(losses)]
+    for experiment, (title, _, plotters) in _EXPERIMENTS.items():
         parts.append(f"### {title}")
-        if not (cells := successful_cells(document, experiment)):
+        if not (cells := select_cells(document, experiment)):
             parts.append("Not run.")
             continue
         parts += [_image(plot, cells, image_url) for plot in plotters]
-        parts.append(_explanation(experiment, run_of(document, cells[0])["settings"]))
-        if experiment == "elasticity":
-            parts.append(table(list(rows(cells))))
+        parts += group_by(cells, lambda c: _explanation(c["experiment"], settings_of(document, c)))
+        if experiment == "ingestion":
+            parts.append(_ratio_table(grid) if grid else "The grid of other loads was not run.")
     return "\n\n".join(filter(None, parts))
 
 
-def _tables_of(document, experiment, cells):
-    title, rows, _ = _EXPERIMENTS[experiment]
-    yield f"## {title}"
-    if experiment == "operations":
-        yield table(list(rows(cells)))
-        yield "\n".join(
+def tables(document):
+    """Returns every measured figure, with a section for each run that started servers."""
+    parts, by_run = [], {name: [] for name in document["runs"]}
+    for experiment, (_, rows, _) in _EXPERIMENTS.items():
+        for name, cells in group_by(select_cells(document, experiment), lambda c: c["run"]).items():
+            if experiment != "operations":
+                by_run[name].append((scale(cells[0]), table(list(rows(cells)))))
+    for name, found in by_run.items():
+        if found:
+            parts += [f"## {name}: {found[0][0]}", *(text for _, text in found)]
+    if cells := select_cells(document, "operations"):
+        values = (
             f"- {system(c)} sets "
             + ", ".join(f"`{name}={value}`" for name, value in c["result"]["values_set"].items())
             + "."
-            for c in cells
+            for *_, c in group_by(cells, system).values()
         )
-        return
-    if experiment == "faults":
-        yield "A recovery time is the median, with the range in parentheses."
-    for name, group in group_by(cells, scale).items():
-        yield from (f"### {name.capitalize()}", _dates(document, group), _configurations(group))
-        yield table(list(rows(group)))
-
-
-def tables(document):
-    """Returns every measured figure."""
-    parts = []
-    for experiment in _EXPERIMENTS:
-        if cells := successful_cells(document, experiment):
-            parts += _tables_of(document, experiment, cells)
+        parts += [
+            "## Operational complexity",
+            table(list(_operations_rows(cells))),
+            "\n".join(values),
+        ]
     if missing := list(_missing_rows(document)):
         parts += ["## Not measured", table(missing)]
     return "\n\n".join(parts)

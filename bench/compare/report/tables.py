@@ -2,11 +2,16 @@
 
 import html
 import math
+import textwrap
 
 _FOOTNOTES = {
     "generator_limited": ("†", "The load generator limited this run."),
     "machine_busy": ("‡", "Other work took over a quarter of the machine during this run."),
 }
+
+
+def wrap(paragraph):
+    return textwrap.fill(paragraph, 104, break_on_hyphens=False)
 
 
 def format_number(value, unit=1):
