@@ -58,6 +58,18 @@ def test_publishing_a_run_changes_only_its_own_ratios(tmp_path, capsys):
     assert page.endswith("Closing words.") and "| 9,000 |" in appendix
 
 
+def test_runs_of_different_sizes_and_commits_are_told_apart():
+    older, newer = published_run("milvus-cluster"), published_run("qdrant-cluster")
+    newer["runs"]["qdrant-cluster"]["commit"] = "abc"
+    for cell in newer["cells"].values():
+        cell["size"] = 5_000_000
+    text = sections.readme(results.combine([older, newer]), no_image)
+    first, second = (paragraph for paragraph in text.split("\n\n") if paragraph.startswith("|"))
+    assert first.startswith("| 5,000,000 vectors | Vectron / Qdrant |\n") and "Qdrant" not in second
+    assert "Steps to grow" in first and "Steps to grow" in second
+    assert "(commit `abc`) in qdrant-cluster" in " ".join(text.split())
+
+
 def test_the_grid_says_where_a_peer_was_too_slow():
     document = published_run("weaviate-single")
     [ours], [theirs] = (cells_of(document, "ingestion", s) for s in ("vectron", "weaviate"))

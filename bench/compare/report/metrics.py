@@ -179,7 +179,7 @@ def _elasticity(document):
     for cell in select_cells(document, "elasticity"):
         run = cell["result"]
         title = "Steps to grow from three nodes to five"
-        yield Metric(title, cell, len(run["steps"]), [], title)
+        yield Metric(f"{title} ({scale(cell)})", cell, len(run["steps"]), [], title)
         for title, value in (
             ("seconds to rebalance", run["rebalanced_s"] or math.inf),
             ("failed requests", sum(kind["failed"] for kind in run["kinds"].values())),

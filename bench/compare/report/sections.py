@@ -63,6 +63,20 @@ def _server_cells(document):
     return sorted(cells, key=lambda cell: SYSTEMS.index(cell["system"]))
 
 
+def _versions(document):
+    """Yields each measured version, with its runs if its system was measured in several versions."""
+
+    def version(cell):
+        commit = cell["system"] == "vectron" and document["runs"][cell["run"]]["commit"]
+        return system_and_version(cell) + (f" (commit `{commit}`)" if commit else "")
+
+    for cells in group_by(_server_cells(document), system).values():
+        versions = group_by(cells, version)
+        for name, group in versions.items():
+            runs = " and ".join(group_by(group, lambda cell: cell["run"]))
+            yield f"{name} in {runs}" if len(versions) > 1 else name
+
+
 def _conditions(run):
     """Returns when, at which of Vectron's commits, where and on what data a run was measured."""
     settings, data = run["settings"], run["settings"]["data"]
@@ -257,7 +271,7 @@ def _summary(document):
                 legend += (
                     f" Systems that {verb} a write before acknowledging it: {', '.join(names)}."
                 )
-        legend += f" Versions: {', '.join(group_by(cells, system_and_version))}."
+        legend += f" Versions: {', '.join(_versions(document))}."
     return "\n\n".join([*parts, wrap(legend)])
 
 
