@@ -47,10 +47,6 @@ bool ShareName(const CollectionInfo& a, const CollectionInfo& b) {
              a.aliases.end();
 }
 
-bool IsListed(const Standby& standby, const CollectionInfo& source) {
-  return standby.collections().empty() || Has(standby.collections(), source.config.name);
-}
-
 // Whether `mirror` can get the source's vector fields and keep its vectors. It cannot if it has
 // missed steps, such as the removal of a field whose name was then used again.
 bool CanTakeFieldsOf(const CollectionInfo& mirror, const CollectionInfo& source) {
@@ -137,7 +133,7 @@ class Planner {
 
   void Classify(const CollectionInfo& source) {
     const Copies& copies = copies_.at(source.id.value());
-    if (!IsListed(standby_, source)) {
+    if (!IsListed(standby_, source.config.name)) {
       if (copies.serving == nullptr && copies.staging == nullptr) return;
       plan_.new_names.push_back(source.config.name);
     }
@@ -297,6 +293,11 @@ StatusOr<RemoteCatalog> RemoteCatalog::Of(const peer::Description& description) 
   return catalog;
 }
 
+bool IsListed(const Standby& standby, const std::string& name) {
+  return !IsStagingName(name) &&
+         (standby.collections().empty() || Has(standby.collections(), name));
+}
+
 MirrorPlan PlanMirrors(const cluster::ClusterMap& map, const RemoteCatalog& primary,
                        const FeedResults& results) {
   return Planner(map, primary, results).Run();
@@ -360,7 +361,7 @@ Status PlanFollowing(const cluster::ClusterMap& map, const RemoteCatalog& primar
       continue;
     }
     for (const CollectionInfo& source : primary.collections) {
-      const bool is_listed = IsListed(change->standby.message, source);
+      const bool is_listed = IsListed(change->standby.message, source.config.name);
       const bool is_released = own.is_mirror() && !is_listed &&
                                OriginOf(own).cluster_id() == primary.cluster_id &&
                                OriginOf(own).collection_id() == source.id.value();

@@ -59,6 +59,9 @@ struct FeedResults {
   bool has_lost_writes = false;  // The primary lacks writes that a serving mirror has.
 };
 
+// Returns whether `standby` is to follow, or was to follow, a collection of this name.
+bool IsListed(const Standby& standby, const std::string& name);
+
 MirrorPlan PlanMirrors(const cluster::ClusterMap& map, const RemoteCatalog& primary,
                        const FeedResults& results);
 

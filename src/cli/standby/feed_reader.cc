@@ -1,6 +1,5 @@
 #include "cli/standby/feed_reader.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "model/change_feed.h"
@@ -54,12 +53,6 @@ const CollectionMessage* FindMirror(const peer::Description& standby,
     }
   }
   return nullptr;
-}
-
-bool IsListed(const peer::Description& standby, const std::string& name) {
-  const auto& listed = standby.standby().collections();
-  return !IsStagingName(name) &&
-         (listed.empty() || std::find(listed.begin(), listed.end(), name) != listed.end());
 }
 
 }  // namespace vectron::cli

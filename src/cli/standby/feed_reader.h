@@ -50,7 +50,4 @@ const CollectionMessage* FindMirror(const peer::Description& standby,
                                     const peer::Description& primary,
                                     const CollectionMessage& source);
 
-// Returns whether `standby` is to follow, or was to follow, a collection of this name.
-bool IsListed(const peer::Description& standby, const std::string& name);
-
 }  // namespace vectron::cli

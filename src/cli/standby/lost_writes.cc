@@ -13,6 +13,7 @@
 #include "model/derived_vectors.h"
 #include "model/standby.h"
 #include "model/vector_config_codec.h"
+#include "standby/mirror_plan.h"
 #include "standby/remote_cluster.h"
 
 namespace vectron::cli {
@@ -175,7 +176,7 @@ Status ExportLostWrites(Client* promoted, Client* former, const std::string& pat
         mirror == nullptr &&
         source.settings().policies().origin().cluster_id() == ours.cluster_id() &&
         IsMirror(source.settings().policies());
-    if (is_replaced || (mirror == nullptr && !IsListed(ours, name))) continue;
+    if (is_replaced || (mirror == nullptr && !standby::IsListed(ours.standby(), name))) continue;
     LineWriter lines(source, &file);
     const auto exported =
         ExportCollection(promoted, mirror, former,

@@ -15,6 +15,7 @@
 #include "cli/standby/feed_reader.h"
 #include "model/write_codec.h"
 #include "model/write_op.h"
+#include "standby/mirror_plan.h"
 
 namespace vectron::cli {
 namespace {
@@ -190,7 +191,7 @@ StatusOr<bool> VerifyStandby(Client* standby, Client* primary, bool prints_json)
   for (const CollectionMessage& source : sources.collections()) {
     Comparison result{source.settings().name()};
     const CollectionMessage* const mirror = FindMirror(mirrors, sources, source);
-    if (mirror == nullptr && !IsListed(mirrors, result.collection)) continue;
+    if (mirror == nullptr && !standby::IsListed(mirrors.standby(), result.collection)) continue;
     if (mirror == nullptr) result.AddDifference("the collection is missing");
     for (int i = 0; mirror != nullptr && i < source.shards_size(); i += kShardsPerPass) {
       const int last = std::min(i + kShardsPerPass, source.shards_size()) - 1;
