@@ -13,9 +13,14 @@
 namespace vectron {
 namespace {
 
-constexpr std::string_view kLostWritesCause = "the shard has lost writes in a recovery";
-
 using internal::FeedPosition;
+
+std::string ExpiredCursorMessage(std::string_view cause) {
+  return fmt::format("the cursor has expired, because {}; start with a new copy", cause);
+}
+
+// Clients and standbys of other releases rely on this detail.
+ErrorDetails::value_type LostWritesDetail() { return {"cause", "lost_writes"}; }
 
 bool AreEqualButForRange(const FeedPosition& a, const FeedPosition& b) {
   return a.phase() == b.phase() && a.log_id() == b.log_id() && a.change() == b.change() &&
@@ -93,15 +98,18 @@ void Advance(const internal::FeedPage& page, FeedPositions* positions) {
 }
 
 Status CursorExpiredError(std::string_view cause) {
-  return MakeError(Reason::kCursorExpired,
-                   fmt::format("the cursor has expired, because {}; start with a new copy", cause));
+  return MakeError(Reason::kCursorExpired, ExpiredCursorMessage(cause));
 }
 
-Status LostWritesError() { return CursorExpiredError(kLostWritesCause); }
+Status LostWritesError() {
+  return MakeError(Reason::kCursorExpired,
+                   ExpiredCursorMessage("the shard has lost writes in a recovery"),
+                   {LostWritesDetail()});
+}
 
 bool IsLostWritesError(const Status& error) {
-  return ReasonOf(error) == Reason::kCursorExpired &&
-         std::string(error.message()).find(kLostWritesCause) != std::string::npos;
+  const ErrorDetails details = DetailsOf(error);
+  return std::find(details.begin(), details.end(), LostWritesDetail()) != details.end();
 }
 
 }  // namespace vectron
