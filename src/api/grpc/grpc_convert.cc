@@ -90,6 +90,16 @@ StatusOr<VectorConfig> ToVectorConfig(const v1::VectorConfig& message) {
   return config;
 }
 
+// Records that the client has asked for automatic quantization. The gateway would otherwise take it
+// for the default, which it replaces in a cluster that does not support it yet.
+void DeclareAutomaticQuantization(const v1::VectorConfig& message,
+                                  cluster::CollectionSettings* settings) {
+  if (message.quantization() != v1::QUANTIZATION_AUTO || message.kind() == v1::VECTOR_KIND_SPARSE)
+    return;
+  auto& fields = *settings->attributes.declared.mutable_fields();
+  fields[message.name()].mutable_quantization_config()->set_automatic(true);
+}
+
 void FillVectorConfig(const VectorConfig& config, v1::VectorConfig* out) {
   out->set_name(config.name);
   out->set_dimension(config.dimension);
@@ -384,8 +394,10 @@ StatusOr<OrderBy> ToOrderBy(const v1::OrderBy& message) {
   return order;
 }
 
-StatusOr<CollectionConfig> ToCollectionConfig(const v1::CollectionConfig& message) {
-  CollectionConfig config{.name = message.name(), .shard_count = message.shard_count()};
+StatusOr<cluster::CollectionSettings> ToCollectionSettings(const v1::CollectionConfig& message) {
+  cluster::CollectionSettings settings{
+      .config = {.name = message.name(), .shard_count = message.shard_count()}};
+  CollectionConfig& config = settings.config;
   if (message.replication_factor() != 0) config.replication_factor = message.replication_factor();
   config.read_replicas = cluster::FromMessage(message.read_replicas());
   config.is_multitenant = message.multitenant();
@@ -393,8 +405,9 @@ StatusOr<CollectionConfig> ToCollectionConfig(const v1::CollectionConfig& messag
     StatusOr<VectorConfig> value = ToVectorConfig(vector);
     if (!value.ok()) return Annotate(value.status(), fmt::format("vector '{}'", vector.name()));
     config.vectors.push_back(*std::move(value));
+    DeclareAutomaticQuantization(vector, &settings);
   }
-  return config;
+  return settings;
 }
 
 Status ApplyCollectionChange(const v1::ChangeCollectionRequest& request,
@@ -413,6 +426,7 @@ Status ApplyCollectionChange(const v1::ChangeCollectionRequest& request,
     }
     VECTRON_ASSIGN_OR_RETURN(VectorConfig added, ToVectorConfig(message));
     VECTRON_RETURN_IF_ERROR(AddVectorField(std::move(added), &settings->config));
+    DeclareAutomaticQuantization(message, settings);
   }
   for (const v1::ChangeCollectionRequest::Vector& change : request.vectors()) {
     VECTRON_RETURN_IF_ERROR(FindVectorConfig(settings->config, change.name()).status());

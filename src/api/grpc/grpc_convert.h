@@ -36,7 +36,7 @@ Status ParseReadOptions(const v1::ReadOptions& read, gateway::RequestOptions* op
 StatusOr<std::vector<SearchQuery>> ToQueries(
     const google::protobuf::RepeatedPtrField<v1::Query>& queries);
 StatusOr<OrderBy> ToOrderBy(const v1::OrderBy& order);
-StatusOr<CollectionConfig> ToCollectionConfig(const v1::CollectionConfig& config);
+StatusOr<cluster::CollectionSettings> ToCollectionSettings(const v1::CollectionConfig& message);
 StatusOr<ChangeIdSet> ToIdSetChange(const v1::ChangeIdSetRequest& request);
 // Applies the request's changes to `settings`. Returns INVALID_ARGUMENT if the request names an
 // unknown vector field.

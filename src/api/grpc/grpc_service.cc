@@ -270,10 +270,10 @@ class GrpcService final : public ClientService {
   }
 
   void CreateCollection(CreateCollectionCall* call) {
-    StatusOr<CollectionConfig> config = ToCollectionConfig(call->request().config());
-    if (!config.ok()) return FinishWithError(call, config.status());
+    StatusOr<cluster::CollectionSettings> settings = ToCollectionSettings(call->request().config());
+    if (!settings.ok()) return FinishWithError(call, settings.status());
     SessionOf(call)->CreateCollection(
-        {*std::move(config)}, call->DeadlineFromNow(),
+        *std::move(settings), call->DeadlineFromNow(),
         MakeCallback<cluster::CollectionInfo>(call, [call](const cluster::CollectionInfo& info) {
           FillCollection(info, call->response()->mutable_collection());
         }));
