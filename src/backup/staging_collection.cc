@@ -10,6 +10,7 @@
 #include "base/runtime.h"
 #include "base/sync_call.h"
 #include "model/cluster_version.h"
+#include "model/vector_config_codec.h"
 #include "vectron/v1/vectron.pb.h"
 
 namespace vectron::backup {
@@ -127,6 +128,7 @@ StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Open(
     const ClusterAccess* cluster, Job* job, const ResumeKey& resume_key,
     cluster::CollectionSettings settings, Duration lease) {
   VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster->ReadMap(job));
+  VECTRON_RETURN_IF_ERROR(RequireVectorFeatures(settings.config.vectors, map->cluster_version));
   for (const auto& [name, info] : map->collections) {
     if (!IsStagingName(name) || !HasMetadata(info, "resume_key", resume_key.hash)) continue;
     auto resumed = TakeOver(cluster, job, info, resume_key, lease);

@@ -33,6 +33,7 @@
 #include "gateway/write_request.h"
 #include "model/cluster_version.h"
 #include "model/derived_vectors.h"
+#include "model/vector_config_codec.h"
 #include "model/write_op.h"
 
 namespace vectron::gateway {
@@ -64,11 +65,11 @@ void ChooseAnalyzer(const PayloadSchema& schema, const std::string& field, Clust
   text->keeps_symbols = text->tokenizer == Tokenizer::kAuto && IsEnabled(kSymbolTerms, version);
 }
 
-// Until all nodes support automatic quantization, a new field gets the default of version 2.0. If
-// the client has asked for it, the placement driver refuses the request.
-void LimitQuantization(const cluster::ClusterMapPtr& map, const CollectionConfig& before,
+// Until all nodes support automatic quantization, a new field gets the default of version 2.0. One
+// for which the client has asked for it keeps it, and is refused later.
+void LimitQuantization(ClusterVersion version, const CollectionConfig& before,
                        cluster::CollectionSettings* settings) {
-  if (map == nullptr || IsEnabled(kAutoQuantization, map->cluster_version)) return;
+  if (IsEnabled(kAutoQuantization, version)) return;
   const auto& declared = settings->attributes.declared;
   if (declared.quantization_config().has_automatic()) return;
   for (VectorConfig& vector : settings->config.vectors) {
@@ -80,6 +81,23 @@ void LimitQuantization(const cluster::ClusterMapPtr& map, const CollectionConfig
       vector.quantization = Quantization::kSq8;
     }
   }
+}
+
+// Gives new vector fields the defaults of `version`, and returns UNSUPPORTED if the settings need a
+// higher one. The placement driver checks that too, but not if it runs an earlier release.
+Status FitToVersion(ClusterVersion version, const CollectionConfig& before,
+                    cluster::CollectionSettings* settings) {
+  LimitQuantization(version, before, settings);
+  return RequireVectorFeatures(settings->config.vectors, version);
+}
+
+// Returns the feature that `change` needs, if the previous release does not know such a command.
+const Feature* FeatureOf(const cluster::ClusterChange& change) {
+  const auto* const request = std::get_if<v1::ChangeClusterRequest>(&change);
+  if (request == nullptr) return nullptr;
+  if (request->has_rename_collection()) return &kRename;
+  const bool is_for_dropped = request->has_undelete_collection() || request->has_purge_collection();
+  return is_for_dropped ? &kUndelete : nullptr;
 }
 
 class GatewayImpl final : public Gateway {
@@ -528,30 +546,65 @@ class GatewayImpl final : public Gateway {
     Status status = ValidateCollectionConfig(settings.config);
     if (status.ok()) status = ValidateNewCollectionName(settings.config.name);
     if (!status.ok()) return done(std::move(status));
-    LimitQuantization(core_.routing().Map(), {}, &settings);
-    core_.placement().CreateCollection(
-        std::move(settings), deadline,
-        [this, deadline, done = std::move(done)](StatusOr<cluster::CollectionInfo> info) mutable {
-          if (!info.ok()) return done(std::move(info));
-          RefreshMapAndReply(deadline, *std::move(info), std::move(done));
-        });
+    ReadClusterVersion(deadline, [this, settings = std::move(settings), deadline,
+                                  done =
+                                      std::move(done)](StatusOr<ClusterVersion> version) mutable {
+      const Status fits = version.ok() ? FitToVersion(*version, {}, &settings) : version.status();
+      if (!fits.ok()) return done(fits);
+      core_.placement().CreateCollection(
+          std::move(settings), deadline,
+          [this, deadline, done = std::move(done)](StatusOr<cluster::CollectionInfo> info) mutable {
+            if (!info.ok()) return done(std::move(info));
+            RefreshMapAndReply(deadline, *std::move(info), std::move(done));
+          });
+    });
   }
 
   void CheckAndChangeCluster(cluster::ClusterChange change, Deadline deadline,
                              Callback<uint64_t> done) {
-    auto* const index = std::get_if<cluster::SetPayloadIndex>(&change);
     Status status = NormalizeClusterChange(&change);
     if (!status.ok()) return done(std::move(status));
-    if (index != nullptr) return SetPayloadIndex(std::move(*index), deadline, std::move(done));
-    auto* const settings = std::get_if<cluster::ChangeSettings>(&change);
-    if (settings == nullptr) return SendClusterChange(std::move(change), deadline, std::move(done));
-    LimitQuantization(core_.routing().Map(), settings->from.config, &settings->to);
-    CheckExpiryChange(&core_, *settings, deadline,
-                      [this, checked = cluster::ChangeSettings{settings->from, settings->to},
-                       deadline, done = std::move(done)](const StatusOr<bool>& allowed) mutable {
-                        if (!allowed.ok()) return done(allowed.status());
-                        SendClusterChange(std::move(checked), deadline, std::move(done));
-                      });
+    if (auto* const index = std::get_if<cluster::SetPayloadIndex>(&change))
+      return SetPayloadIndex(std::move(*index), deadline, std::move(done));
+    if (auto* const settings = std::get_if<cluster::ChangeSettings>(&change))
+      return CheckAndChangeSettings(std::move(*settings), deadline, std::move(done));
+    const Feature* const feature = FeatureOf(change);
+    if (feature == nullptr) return SendClusterChange(std::move(change), deadline, std::move(done));
+    ReadClusterVersion(deadline, [this, feature, change = std::move(change), deadline,
+                                  done =
+                                      std::move(done)](StatusOr<ClusterVersion> version) mutable {
+      const Status enabled = version.ok() ? RequireFeature(*feature, *version) : version.status();
+      if (!enabled.ok()) return done(enabled);
+      SendClusterChange(std::move(change), deadline, std::move(done));
+    });
+  }
+
+  void CheckAndChangeSettings(cluster::ChangeSettings change, Deadline deadline,
+                              Callback<uint64_t> done) {
+    ReadClusterVersion(deadline, [this, change = std::move(change), deadline,
+                                  done =
+                                      std::move(done)](StatusOr<ClusterVersion> version) mutable {
+      const Status fits =
+          version.ok() ? FitToVersion(*version, change.from.config, &change.to) : version.status();
+      if (!fits.ok()) return done(fits);
+      CheckExpiryChange(&core_, change, deadline,
+                        [this, checked = cluster::ChangeSettings{change.from, change.to}, deadline,
+                         done = std::move(done)](const StatusOr<bool>& allowed) mutable {
+                          if (!allowed.ok()) return done(allowed.status());
+                          SendClusterChange(std::move(checked), deadline, std::move(done));
+                        });
+    });
+  }
+
+  // The version never decreases, so the cached map is enough if it enables every feature.
+  void ReadClusterVersion(Deadline deadline, Callback<ClusterVersion> done) {
+    const cluster::ClusterMapPtr cached = core_.routing().Map();
+    if (cached != nullptr && cached->cluster_version >= kClusterVersionMax)
+      return done(cached->cluster_version);
+    ReadCurrentMap(&core_, deadline,
+                   [done = std::move(done)](const StatusOr<cluster::ClusterMapPtr>& map) mutable {
+                     map.ok() ? done((*map)->cluster_version) : done(map.status());
+                   });
   }
 
   // Resolves aliases and enforces strict mode here, because the placement driver does neither.

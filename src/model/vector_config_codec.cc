@@ -1,5 +1,6 @@
 #include "model/vector_config_codec.h"
 
+#include "model/derived_vectors.h"
 #include "model/settings_reflection.h"
 
 namespace vectron {
@@ -65,6 +66,15 @@ std::optional<VectorConfig> DecodeVectorConfig(const internal::VectorField& mess
   config.index.set_ef_construct(message.hnsw_ef_construction());
   config.index.set_ef_search(message.hnsw_ef_search());
   return config;
+}
+
+Status RequireVectorFeatures(const std::vector<VectorConfig>& vectors, ClusterVersion version) {
+  for (const VectorConfig& vector : vectors) {
+    VECTRON_RETURN_IF_ERROR(RequireSettings(vector.index, version));
+    if (vector.quantization == Quantization::kAuto)
+      VECTRON_RETURN_IF_ERROR(RequireFeature(kAutoQuantization, version));
+  }
+  return HasDerivedFields(vectors) ? RequireFeature(kDerivedVectors, version) : OkStatus();
 }
 
 }  // namespace vectron

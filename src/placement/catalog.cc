@@ -13,6 +13,7 @@
 #include "model/derived_vectors.h"
 #include "model/map_version.h"
 #include "model/settings_reflection.h"
+#include "model/vector_config_codec.h"
 #include "placement/catalog_codec.h"
 #include "placement/fencing.h"
 
@@ -1330,13 +1331,7 @@ Status CollectionExistsError(const CollectionConfig& config, const CollectionCon
 }
 
 Status RequireIndexSettings(const cluster::CollectionSettings& settings, const Catalog& catalog) {
-  for (const VectorConfig& vector : settings.config.vectors) {
-    VECTRON_RETURN_IF_ERROR(RequireSettings(vector.index, catalog.cluster_version));
-    if (vector.quantization == Quantization::kAuto)
-      VECTRON_RETURN_IF_ERROR(RequireFeature(kAutoQuantization, catalog.cluster_version));
-  }
-  if (HasDerivedFields(settings.config.vectors))
-    VECTRON_RETURN_IF_ERROR(RequireFeature(kDerivedVectors, catalog.cluster_version));
+  VECTRON_RETURN_IF_ERROR(RequireVectorFeatures(settings.config.vectors, catalog.cluster_version));
   return RequireSettings(settings.attributes.declared.hnsw_config(), catalog.cluster_version);
 }
 
