@@ -1,238 +1,258 @@
-"""A cluster under load moves to the next cluster version, one node at a time.
+"""A cluster under load moves from the previous release to this one, one node at a time.
 
-VECTRON_TEST_NEXT_RELEASE makes the binary under test support one more cluster version, and the old
-release is simulated by running it with `--cluster-version-max 1`. To use a real older build
-instead, set VECTRON_OLD_BINARY, as `make test-upgrade` does. That build must support cluster
-version 1.
+`make test-upgrade` names the previous release's binary in VECTRON_OLD_BINARY. Without that, the
+binary under test plays both releases, and is held at the previous cluster version as the old one.
 """
 
-import concurrent.futures
-import math
+import contextlib
 import os
 import pathlib
-import random
 import re
-import threading
 
+import grpc
 import pytest
+from application import VECTORS, Application, Load, Table
+from fake_provider import FakeProvider, embedding
 
-from vectron_tools import local_cluster
+from vectron_tools import local_cluster, vectron_process
 from vectron_tools.polling import wait_until
 
-PIN_VERSION = ["--cluster-version-max", "1"]
-NEXT_RELEASE = {"VECTRON_TEST_NEXT_RELEASE": "1"}
+OLD_VERSION = 2  # The previous release's highest cluster version.
+HOLD_BACK = f"--cluster-version-max={OLD_VERSION}"
+OLD_BINARY = os.environ.get("VECTRON_OLD_BINARY")
+API_KEY = "the-key-of-the-operator"
+ENVIRONMENT = {"VECTRON_API_KEY": API_KEY} | vectron_process.SMALL_THRESHOLDS
 EXIT_BAD_DATA = 4
 EXIT_REJECTED = 5
 
-
-def gauge(node, name):
-    return float(re.search(rf"^{name} (\S+)$", node.http("GET", "/metrics")[1], re.M)[1])
-
-
-def versions(node):
-    """Returns the cluster version and a sorted list of each node's highest supported version."""
-    status = node.admin("status")
-    return status["cluster_version"], sorted(w["version_max"] for w in status["workers"])
-
-
-class Load:
-    """Runs as many clients as there are nodes.
-
-    A client repeatedly writes a new point through one node and searches for it through another.
-    Clients exclude the node that is being restarted, as a load balancer would, and never retry.
-    """
-
-    def __init__(self, nodes):
-        self._nodes = nodes
-        self._in_service = list(nodes)
-        self._busy = [threading.Lock() for _ in nodes]  # held by each client during a request
-        self._stop = threading.Event()
-        self._pool = concurrent.futures.ThreadPoolExecutor(len(nodes))
-        self.written = []
-        self._clients = [self._pool.submit(self._run, n) for n in range(len(nodes))]
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self._stop.set()
-        self._pool.shutdown()
-        for client in self._clients:
-            client.result()
-
-    def exclude(self, node):
-        """Stops sending requests to `node` and waits for the requests in flight.
-
-        `exclude(None)` puts all nodes back into service.
-        """
-        self._in_service = [each for each in self._nodes if each is not node]
-        for lock in self._busy:
-            with lock:
-                pass
-
-    def wait_for_progress(self):
-        target = len(self.written) + 20
-        wait_until(
-            lambda: len(self.written) >= target or any(client.done() for client in self._clients),
-            "writes",
-        )
-
-    def _run(self, number):
-        point = number
-        while not self._stop.wait(0.02):
-            with self._busy[number]:
-                nodes = self._in_service
-                self._write(nodes[point % len(nodes)], point)
-                self.written.append(point)
-                self._find(nodes[(point + 1) % len(nodes)], point)
-            point += len(self._nodes)
-
-    @staticmethod
-    def _write(node, point):
-        body = {"points": [{"id": point, "vector": [point, 1], "payload": {"number": point}}]}
-        status, response = node.http("PUT", "/collections/docs/points?wait=true", body)
-        assert status == 200, (node.name, response)
-
-    @staticmethod
-    def _find(node, point):
-        body = {"query": [0, 0], "filter": {"must": [{"key": "number", "match": {"value": point}}]}}
-        status, response = node.http("POST", "/collections/docs/points/query", body)
-        assert status == 200, (node.name, response)
-        assert [hit["id"] for hit in response["result"]["points"]] == [point]
+DERIVED = {"model": "m", "source": "body", "distance": "Euclid"}
+AUTO = {"quantization_config": "Auto"}
+NEW_REQUESTS = [
+    ("POST", "/collections/shop/aggregate", {"key": "number"}),
+    ("POST", "/collections/shop/changes", {"start": "now"}),
+    ("POST", "/collections/articles/clone", {"new_name": "clone"}),
+    ("POST", "/collections/articles/rename", {"new_name": "renamed"}),
+    ("PUT", "/collections/automatic", {"vectors": VECTORS} | AUTO),
+    ("PATCH", "/collections/products", AUTO),
+    ("PUT", "/collections/derived", {"vectors": DERIVED}),
+    ("PUT", "/collections/products/vectors/derived", {"dense": DERIVED}),
+    ("POST", "/collections/products/model", {"model": "m", "source": "body"}),
+    *(
+        ("PUT", "/collections/products/index", {"field_name": "a[].b", "field_schema": schema})
+        for schema in ({"type": "text", "tokenizer": "code"}, {"type": "text", "nested": "a"})
+    ),
+]
 
 
-class Archive:
-    """A collection that the old release has loaded and indexed, and that nobody changes."""
+class Upgrade:
+    """Three nodes of the old release, with an application and its load."""
 
-    PATH = "/collections/archive"
+    def __init__(self, cluster, old_binary, new_binary):
+        self.cluster, self.old_binary, self.new_binary = cluster, old_binary, new_binary
+        self.application = Application(cluster.nodes[0])
+        cluster.wait_healthy()
+        self.load = Load(cluster.nodes, self.application)
 
-    def __init__(self, node):
-        rng = random.Random(1)
-        self._vectors = [[rng.randrange(1000) for _ in range(8)] for _ in range(2000)]
-        node.call("PUT", self.PATH, {"vectors": {"size": 8, "distance": "Euclid"}})
-        index = {"field_name": "title", "field_schema": "text"}
-        node.call("PUT", f"{self.PATH}/index?wait=true", index)
-        points = [
-            {"id": id, "vector": vector, "payload": {"title": f"volume v{id % 7}"}}
-            for id, vector in enumerate(self._vectors)
-        ]
-        node.call("PUT", f"{self.PATH}/points?wait=true", {"points": points})
-
-    def check(self, node):
-        assert node.call("POST", f"{self.PATH}/points/count", {})["count"] == len(self._vectors)
-        query = self._vectors[0]
-        body = {
-            "query": query,
-            "filter": {"must": [{"key": "title", "match": {"text": "v3"}}]},
-            "params": {"hnsw_ef": 2000},
-        }
-        hits = node.call("POST", f"{self.PATH}/points/query", body)["points"]
-        matching = range(3, len(self._vectors), 7)
-        nearest = sorted(matching, key=lambda id: math.dist(query, self._vectors[id]))[:10]
-        assert [hit["id"] for hit in hits] == nearest
-
-
-@pytest.fixture
-def old_binary(binary):
-    return pathlib.Path(os.environ.get("VECTRON_OLD_BINARY") or binary).resolve()
-
-
-@pytest.fixture
-def old_cluster(old_binary, tmp_path):
-    flags = [f"--backup-target=default={tmp_path}/backups", *PIN_VERSION]
-    cluster = local_cluster.Cluster(old_binary, tmp_path / "cluster", flags, NEXT_RELEASE)
-    try:
-        yield cluster.up(3)
-    finally:
-        cluster.delete()
-
-
-def install(node, binary, pin_version):
-    """Sets the binary for the node's next start, and adds or removes --cluster-version-max."""
-    node.binary = binary
-    if node.args[-len(PIN_VERSION) :] == PIN_VERSION:
-        del node.args[-len(PIN_VERSION) :]
-    if pin_version:
-        node.args += PIN_VERSION
-
-
-def test_rolling_upgrade_under_load(old_cluster, old_binary, binary, run, tmp_path):
-    cluster = old_cluster
-    first, second, third = cluster.nodes
-    config = {"vectors": {"size": 2, "distance": "Euclid"}, "shard_number": 3}
-    assert first.http("PUT", "/collections/docs", config)[0] == 200
-    archive = Archive(first)
-    cluster.wait_healthy()
-    first.call("POST", "/backups?wait=true", {"name": "before"})
-
-    with Load(cluster.nodes) as load:
-
-        def restart(node, program, pin_version):
-            load.exclude(node)
-            assert node.stop() == 0
-            load.wait_for_progress()
-            install(node, program, pin_version)
+    def restart(self, node, release, stop=vectron_process.Server.stop):
+        """Stops a node with `stop`, starts it as `release`, and checks what it answers."""
+        with self.load.without(node):
+            assert stop(node) in (0, None)
+            self.load.wait_for_progress()
+            self.install(node, release)
             node.start()
-            cluster.wait_healthy()
-            load.exclude(None)
-            load.wait_for_progress()
-            archive.check(node)
+            self.cluster.wait_healthy(timeout_s=180)
+        self.load.wait_for_progress()
+        with self.load.paused():
+            self.application.check(node)
 
-        assert versions(first) == (1, [1, 1, 1])
-        restart(first, binary, pin_version=False)
-        newest = int(gauge(first, "vectron_cluster_version_max"))
-        assert newest > 1
-        restart(second, binary, pin_version=False)
-        assert versions(first) == (1, [1, newest, newest])
-        ivf = {"hnsw_config": {"kind": "ivf"}}
-        vectors = {"vectors": config["vectors"]}
-        for method, path, body in [("PATCH", Archive.PATH, {}), ("PUT", "/collections/a", vectors)]:
-            refusal = first.http(method, path, body | ivf)[1]["status"]
-            assert refusal["reason"] == "UNSUPPORTED" or "newer version" in refusal["error"]
+    def install(self, node, release):
+        """Sets what the node's next start runs: "old", "new", or "held back" for the new one."""
+        node.binary = self.old_binary if release == "old" else self.new_binary
+        node.args = [arg for arg in node.args if arg != HOLD_BACK]
+        node.args += [] if release == "new" else [HOLD_BACK]
 
-        # Hold the first node back and upgrade the third. One such node is enough to keep the cluster
-        # at version 1.
-        restart(first, binary, pin_version=True)
-        restart(third, binary, pin_version=False)
-        assert versions(third) == (1, [1, newest, newest])
+    def back_up(self, node, name):
+        with self.load.paused():
+            return self.application.back_up(node, name)
 
-        restart(first, binary, pin_version=False)
-        assert versions(third) == (newest, [newest] * 3)
-        load.wait_for_progress()
+    def version(self):
+        return self.cluster.nodes[0].admin("status")["cluster_version"]
 
+
+@pytest.fixture
+def flags(tmp_path):
+    with contextlib.closing(FakeProvider()) as provider:
+        yield [f"--backup-target=default={tmp_path}/backups", f"--embedding-model=m={provider.url}"]
+
+
+@pytest.fixture
+def upgrade(binary, flags, tmp_path):
+    old_binary = pathlib.Path(OLD_BINARY or binary).resolve()
+    cluster = local_cluster.Cluster(old_binary, tmp_path, [*flags, HOLD_BACK], ENVIRONMENT)
+    try:
+        upgrade = Upgrade(cluster.up(3), old_binary, binary)
+        with upgrade.load:
+            yield upgrade
+    finally:
+        for node in cluster.nodes:
+            node.kill9()
+
+
+def catalog_of(node):
+    names = [each["name"] for each in node.call("GET", "/collections")["collections"]]
+    infos = {name: node.call("GET", f"/collections/{name}") for name in names}
+    return {name: (info["config"], set(info["payload_schema"])) for name, info in infos.items()}
+
+
+def create_with_grpc(node, grpc_api, name, quantization):
+    """Returns the quantization that the new collection has."""
+    messages = grpc_api.messages
+    vector = {"dimension": 2, "metric": "METRIC_DOT", "quantization": quantization}
+    request = messages.CreateCollectionRequest(config={"name": name, "vectors": [vector]})
+    with grpc.insecure_channel(node.grpc_address) as channel:
+        response = grpc_api.stub(channel).CreateCollection(request, metadata=[("api-key", API_KEY)])
+    return messages.Quantization.Name(response.collection.config.vectors[0].quantization)
+
+
+def check_new_features_are_refused(node, grpc_api):
+    before = catalog_of(node)
+    responses = {
+        (method, path, str(body)): node.http(method, path, body)[1]
+        for method, path, body in NEW_REQUESTS
+    }
+    accepted = {k: r for k, r in responses.items() if "UNSUPPORTED" not in str(r["status"])}
+    assert not accepted
+    with pytest.raises(grpc.RpcError, match="cluster version"):
+        create_with_grpc(node, grpc_api, "automatic", "QUANTIZATION_AUTO")
+    assert catalog_of(node) == before
+
+    default = create_with_grpc(node, grpc_api, "default", "QUANTIZATION_UNSPECIFIED")
+    assert default == "QUANTIZATION_SQ8"
+    node.call("DELETE", "/collections/default")
+    assert node.call("GET", "/dropped-collections")["collections"] == []
+
+
+def check_new_features_work(node, application, grpc_api):
+    """Uses them on the collections that the old release has created."""
+    products, articles = application.products, application.articles
+    numbers = [point["payload"]["number"] for point in products.points.values()]
+    statistics = products.call(node, "/aggregate", key="number")
+    assert (statistics["count"], statistics["sum"]) == (len(numbers), sum(numbers))
+
+    page, copied = products.call(node, "/changes", start="copy"), {}
+    while True:
+        copied |= {point["id"]: point["payload"] for point in page["points"]}
+        if page["caught_up"]:
+            break
+        page = products.call(node, "/changes", cursor=page["cursor"])
+    assert copied == {id: point["payload"] for id, point in products.points.items()}
+
+    articles.call(node, "/clone", new_name="clone")
+    node.call("POST", "/collections/clone/rename", {"new_name": "renamed"})
+    node.call("DELETE", "/collections/renamed")
+    node.call("POST", "/collections/renamed/undelete", {})
+    articles.copy("renamed").check(node)
+
+    assert create_with_grpc(node, grpc_api, "automatic", "QUANTIZATION_AUTO") == "QUANTIZATION_AUTO"
+    node.call("PATCH", "/collections/products", AUTO)
+    products.check(node)
+
+    path = "/collections/renamed"
+    node.call("PUT", f"{path}/vectors/derived", {"dense": DERIVED})
+    wait_until(lambda: node.call("GET", path)["derived_vectors"]["derived"]["pending_count"] == 0)
+    page = node.call("POST", f"{path}/points/scroll", {"limit": 1000, "with_vector": True})
+    assert {point["id"]: point["vector"]["derived"] for point in page["points"]} == {
+        id: embedding(point["payload"]["body"], "m") for id, point in articles.points.items()
+    }
+
+
+def test_rolling_upgrade_under_load(upgrade, grpc_api, tmp_path):
+    cluster, application = upgrade.cluster, upgrade.application
+    first, second, third = cluster.nodes
+    backup = upgrade.back_up(first, "before")
+
+    upgrade.restart(first, "new")
+    check_new_features_are_refused(first, grpc_api)  # The placement leader runs the old release.
+    upgrade.restart(second, "new", stop=local_cluster.Node.kill9)
+    assert upgrade.version() == OLD_VERSION
+    upgrade.restart(third, "new")
+    newest = first.metric("vectron_cluster_version_max")
+    assert upgrade.version() == newest > OLD_VERSION
     for node in cluster.nodes:
-        wait_until(lambda n=node: gauge(n, "vectron_cluster_version") == newest, "the metric")
-    assert f"cluster version {newest}" in first.client("admin", "status").stdout
+        wait_until(lambda n=node: n.metric("vectron_cluster_version") == newest, "the metric")
+    with upgrade.load.paused():
+        application.check_all(first)
+        check_new_features_work(second, application, grpc_api)
 
     # The old release can neither open an upgraded data directory nor join the upgraded cluster.
-    refusal = f"incompatible versions: the cluster is at version {newest}, but this node supports 1"
-    assert third.stop() == 0
-    install(third, old_binary, pin_version=True)
-    third.spawn()
-    assert third.wait_exit() == EXIT_BAD_DATA
-    if old_binary != binary.resolve():
-        refusal = "written by a newer version"
-    assert refusal in third.log_tail()
-    install(third, binary, pin_version=False)
-    third.start()
-    ports = [f"--{name}-listen=127.0.0.1:0" for name in ("http", "grpc", "internal")]
+    refusal = f"incompatible versions: the cluster is at version {newest:.0f}"
+
+    def try_the_old_release(node):
+        node.stop()
+        upgrade.install(node, "old")
+        node.spawn()
+        assert node.wait_exit() == EXIT_BAD_DATA and refusal in node.log_tail(), node.log_tail()
+
+    upgrade.restart(third, "new", stop=try_the_old_release)
     for roles in ("worker", "gateway"):
-        join = ["--join", first.internal_address, "--roles", roles, "--data-dir", tmp_path / roles]
-        rejected = run("serve", *ports, *join, *PIN_VERSION)
-        assert rejected.returncode == EXIT_REJECTED
-        assert f"the cluster is at version {newest}" in rejected.stderr, rejected.stderr
+        join = ["--join", first.internal_address, "--roles", roles, HOLD_BACK]
+        join += ["--internal-listen=127.0.0.1:0"]
+        joiner = vectron_process.Server(
+            upgrade.old_binary, tmp_path / roles, tmp_path / f"{roles}.log", join, ENVIRONMENT
+        )
+        with joiner:
+            joiner.spawn()
+            assert joiner.wait_exit() == EXIT_REJECTED and refusal in joiner.log(), joiner.log()
 
-    cluster.wait_healthy()
-    body = {"limit": len(load.written) + 1, "with_payload": False}
-    status, response = third.http("POST", "/collections/docs/points/scroll", body)
-    assert status == 200, response
-    assert [point["id"] for point in response["result"]["points"]] == sorted(load.written)
+    upgrade.load.stop()
     cluster.check_replicas()  # vectron admin verify
+    second.call("POST", "/backups/before/verify?wait=true", {})
+    second.call("POST", "/backups/before/restore?wait=true", {"replace": True})
+    cluster.wait_healthy()
+    backup.check_all(third)
 
-    # The old release's backup can be restored, and takes the new release's settings.
-    for name in ("docs", "archive"):
-        first.call("DELETE", f"/collections/{name}")
-    second.call("POST", "/backups/before/restore?wait=true", {})
-    second.call("PATCH", Archive.PATH, ivf)
+
+@pytest.mark.optional
+@pytest.mark.skipif(not OLD_BINARY, reason="needs VECTRON_OLD_BINARY; see make test-upgrade")
+def test_mixed_releases_and_a_rollback(upgrade, flags, grpc_api, make_server):
+    """Each release reads what the other has written: logs, shards, snapshots and backups."""
+    cluster, application = upgrade.cluster, upgrade.application
+    first, second, third = cluster.nodes
+    backups = {"old": upgrade.back_up(first, "old")}
+
+    # A node that has lost its disk gets a snapshot of every shard from the other release.
+    upgrade.restart(first, "held back", stop=local_cluster.Node.wipe)
+    upgrade.restart(second, "held back")
+    first.client("admin", "reshard", collection="products", shards=3)
+    third.client("admin", "reshard", collection="articles", shards=2)
+    table = Table("later", 300, "hnsw").create(first, shard_number=1).fill(third)
+    application.active.append(table)
+    backups |= {f"via-{n.name}": upgrade.back_up(n, f"via-{n.name}") for n in (first, third)}
+    upgrade.restart(third, "old", stop=local_cluster.Node.wipe)
+    cluster.check_replicas()
+
+    upgrade.restart(third, "held back")
+    check_new_features_are_refused(third, grpc_api)
+    first.client("admin", "reshard", collection="articles", shards=1)
+    backups["held-back"] = upgrade.back_up(first, "held-back")
+    assert upgrade.version() == OLD_VERSION
+
+    upgrade.restart(first, "old", stop=local_cluster.Node.kill9)
+    upgrade.restart(second, "old")
+    upgrade.restart(third, "old")
+    upgrade.load.stop()
     for node in cluster.nodes:
-        archive.check(node)
+        application.check_all(node)
+    cluster.check_replicas()
+    cluster.down()
+    for node in cluster.nodes:
+        assert not re.search("rebuilding the index|building .* again|CORRUPTION", node.log())
+
+    for name, backup in backups.items():
+        for release in ("old", "new"):
+            with make_server(*flags, name=f"{name}-{release}", env=ENVIRONMENT) as server:
+                upgrade.install(server, release)
+                server.start()
+                job = server.call("POST", f"/backups/{name}/restore?wait=true", {"api_keys": True})
+                assert job["state"] == "succeeded"
+                backup.check_all(server)
