@@ -57,6 +57,7 @@ vectron_library(vectron_index
     index.cc
     ivf/ivf_codes.cc
     ivf/ivf_directory.cc
+    ivf/ivf_edits.cc
     ivf/ivf_files.cc
     ivf/ivf_index.cc
     ivf/ivf_search.cc
@@ -125,6 +126,7 @@ vectron_test(index_test
     hnsw/search/search_test.cc
     hnsw/vectors_on_disk_test.cc
     hnsw/width_choice_test.cc
+    ivf/ivf_edits_test.cc
     ivf/ivf_test.cc
     kernels/kernels_test.cc
     multi/multivector_set_test.cc

@@ -85,21 +85,24 @@ std::shared_ptr<const IvfDirectory::Table> IvfDirectory::TableFor(const IvfTree&
   return table_ = table;
 }
 
-std::optional<IvfTree::ListSet> IvfDirectory::Find(const IvfTree& tree, const NumberSet& numbers) {
+std::optional<IvfTree::ListSet> IvfDirectory::Find(const IvfTree& tree, const NumberSet& numbers,
+                                                   std::span<const Number> edited) {
   const std::shared_ptr<const Table> table = TableFor(tree);
   if (table == nullptr || table->version > tree.version()) return std::nullopt;
   const std::vector<IvfNodeId> changed = tree.ChangedSince(table->version);
   changed_count_ += changed.size();
   if (table->words.empty() || changed.size() > tree.totals().list_count / 2) return std::nullopt;
   IvfTree::ListSet found{.has = std::vector<uint8_t>(tree.id_end())};
+  const auto add = [&](Number member) {
+    if (const std::optional<uint64_t> rank = table->RankOf(member))
+      found.has[table->lists[*rank]] = 1;
+  };
   NumberSet::Cursor cursor(&numbers);
   for (uint32_t buffer[256]; cursor.valid();) {
     const uint32_t range = RangeOf(cursor.number());
-    for (const uint32_t low : cursor.Read(buffer)) {
-      if (const std::optional<uint64_t> rank = table->RankOf(NumberAt(range, low)))
-        found.has[table->lists[*rank]] = 1;
-    }
+    for (const uint32_t low : cursor.Read(buffer)) add(NumberAt(range, low));
   }
+  for (const Number member : edited) add(member);
   ChargeWork(2 * numbers.size());
   for (const IvfNodeId id : changed)
     found.has[id] = tree.Find(id) != nullptr && tree.node(id).level == 0 ? 1 : 0;

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 
 #include "base/mutex.h"
 #include "index/ivf/ivf_tree.h"
@@ -18,9 +19,10 @@ namespace vectron::index {
 // through those lists has cost as much as that does. Thread-safe.
 class IvfDirectory {
  public:
-  // Returns lists that together have every vector of `numbers` that `tree` has, or nullopt if it
-  // cannot rule out enough others. All trees must be snapshots of the same one.
-  std::optional<IvfTree::ListSet> Find(const IvfTree& tree, const NumberSet& numbers);
+  // Returns lists that together have every member among `numbers` and `edited` that `tree` has, or
+  // nullopt if it cannot rule out enough others. All trees must be snapshots of the same one.
+  std::optional<IvfTree::ListSet> Find(const IvfTree& tree, const NumberSet& numbers,
+                                       std::span<const Number> edited);
   uint64_t memory_bytes() const { return memory_bytes_; }
 
  private:

@@ -24,8 +24,10 @@ constexpr uint32_t kIvfFormat = 1;
 
 // A directory has the id of the root, and then for each chunk this header, the centroid's bytes if
 // `first_member` is 0, and the members. A header whose level is kMemberList has no chunk. It is
-// followed only by members, which replace the first ones of its node.
+// followed only by members, which replace the first ones of its node. Likewise, a header whose
+// level is kEditList is followed only by edits.
 constexpr uint32_t kMemberList = UINT32_MAX;
+constexpr uint32_t kEditList = UINT32_MAX - 1;
 struct ChunkHeader {
   uint64_t checksum = 0;
   IvfNodeId id = 0;
@@ -37,7 +39,7 @@ struct ChunkHeader {
   float radius = 0;
   float centroid_step = 0;
 };
-static_assert(sizeof(ChunkHeader) == 40 && sizeof(IvfMember) == 6);
+static_assert(sizeof(ChunkHeader) == 40 && sizeof(IvfMember) == 6 && sizeof(IvfEdits::Edit) == 16);
 
 std::string_view StoredPartOf(const PagePtr& codes) {
   return {codes->data(), codes->size() - kNibbleLanesMax};
@@ -71,13 +73,33 @@ StatusOr<PagePtr> EncodeAgain(const IvfSpace& space, const VectorSource& source,
   return EncodeRows(space, *ref.node->centroid, rows);
 }
 
-// Applies the chunks of a directory to `nodes`. Returns false if it is malformed.
+// Moves `count` edits from the start of `directory` to `edits`. Returns false if they are
+// malformed.
+bool ParseEdits(size_t count, std::string_view* directory, std::vector<IvfEdits::Edit>* edits) {
+  if (directory->size() < count * sizeof(IvfEdits::Edit)) return false;
+  for (size_t i = 0; i < count; ++i, directory->remove_prefix(sizeof(IvfEdits::Edit))) {
+    const auto edit = LoadUnaligned<IvfEdits::Edit>(directory->data());
+    if (edit.number <= edit.member || edit.number > IvfMember::kNumberMax ||
+        (!edits->empty() && edit.number <= edits->back().number)) {
+      return false;
+    }
+    edits->push_back(edit);
+  }
+  return true;
+}
+
+// Applies the chunks of a directory to `nodes`, and reads its `edits`. Returns false if it is
+// malformed.
 bool Replay(const IvfSpace& space, const std::shared_ptr<IvfFile>& file, std::string_view directory,
-            absl::flat_hash_map<IvfNodeId, IvfNode>* nodes) {
+            absl::flat_hash_map<IvfNodeId, IvfNode>* nodes, std::vector<IvfEdits::Edit>* edits) {
   uint64_t offset = 0;
   while (directory.size() >= sizeof(ChunkHeader)) {
     const auto header = LoadUnaligned<ChunkHeader>(directory.data());
     directory.remove_prefix(sizeof(header));
+    if (header.level == kEditList) {
+      if (!ParseEdits(header.count, &directory, edits)) return false;
+      continue;
+    }
     const size_t component_bytes = header.centroid_step == 0 ? sizeof(float) : 1;
     const bool has_centroid = header.first_member == 0 && header.level != kMemberList;
     const size_t centroid_bytes = has_centroid ? space.row_size() * component_bytes : 0;
@@ -154,7 +176,8 @@ Status Link(absl::flat_hash_map<IvfNodeId, IvfNode> nodes, const std::string& pa
 }  // namespace
 
 StatusOr<IvfFilePtr> WriteIvfFile(IndexFilePtr file, std::span<const IvfNodeId> ids,
-                                  Runtime* runtime, IvfTree* tree) {
+                                  std::span<const IvfEdits::Edit> edits, Runtime* runtime,
+                                  IvfTree* tree) {
   constexpr size_t kBufferBytes = 256 << 10;
   RateLimitedFile out(file->path(), runtime, /*bytes_per_second_max=*/0);
   VECTRON_RETURN_IF_ERROR(out.Open());
@@ -198,6 +221,11 @@ StatusOr<IvfFilePtr> WriteIvfFile(IndexFilePtr file, std::span<const IvfNodeId> 
     VECTRON_RETURN_IF_ERROR(out.Write({std::as_bytes(std::span(buffer))}));
     buffer.clear();
   }
+  if (!edits.empty()) {
+    AppendBytesOf(ChunkHeader{.count = static_cast<uint32_t>(edits.size()), .level = kEditList},
+                  &directory);
+    for (const IvfEdits::Edit& edit : edits) AppendBytesOf(edit, &directory);
+  }
   directory = WrapWithChecksum(kIvfMagic, kIvfFormat, directory);
   AppendBytesOf(written->code_bytes, &directory);
   written->size_bytes = written->code_bytes + directory.size();
@@ -218,8 +246,9 @@ StatusOr<IvfFilePtr> WriteIvfFile(IndexFilePtr file, std::span<const IvfNodeId> 
 }
 
 StatusOr<IvfTree> LoadIvfTree(std::shared_ptr<const IvfContext> context,
-                              std::span<const IndexFilePtr> files,
-                              std::vector<IvfFilePtr>* loaded) {
+                              std::span<const IndexFilePtr> files, std::vector<IvfFilePtr>* loaded,
+                              IvfEdits* edits) {
+  *edits = {};
   IvfTree tree(std::move(context));
   if (files.empty()) return tree;
   tree.Put(tree.root(), nullptr);
@@ -231,11 +260,13 @@ StatusOr<IvfTree> LoadIvfTree(std::shared_ptr<const IvfContext> context,
         new IvfFile{file, directory.offset, directory.file_bytes});
     loaded->push_back(opened);
     const std::string_view bytes = directory.bytes;
+    std::vector<IvfEdits::Edit> listed;
     if (bytes.size() < sizeof(IvfNodeId) ||
-        !Replay(tree.space(), opened, bytes.substr(sizeof(IvfNodeId)), &nodes)) {
+        !Replay(tree.space(), opened, bytes.substr(sizeof(IvfNodeId)), &nodes, &listed)) {
       return Corruption(file->path() + " has an invalid directory");
     }
     tree.set_root(LoadUnaligned<IvfNodeId>(bytes.data()));
+    *edits = IvfEdits().With(std::move(listed));
   }
   VECTRON_RETURN_IF_ERROR(Link(std::move(nodes), files.back()->path(), &tree));
   return tree;

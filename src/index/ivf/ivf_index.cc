@@ -21,6 +21,8 @@ constexpr uint64_t kQueueBytesMax = 4 << 20;
 constexpr uint64_t kWorthwhileVectorsMin = 256;
 // All members are tested once this fraction of them has died.
 constexpr uint64_t kDeadCountDivisor = 16;
+// The members are renumbered once this fraction of them has been edited.
+constexpr uint64_t kEditCountDivisor = 16;
 // The index is quiet if it has grown by less than this fraction in this time.
 constexpr uint64_t kQuietDivisor = 1'000;
 constexpr std::chrono::seconds kQuietTime{5};
@@ -59,22 +61,25 @@ Status IvfIndex::Load(std::shared_ptr<const FieldVectors> vectors, const LiveNum
       std::make_shared<IvfContext>(IvfContext{
           IvfSpace(settings().metric, settings().dimension),
           TestValueOr(&TestConfig::ivf_list_size_max, kIvfListSizeMax), context_->elastic_pages}),
-      std::move(vectors), context_->runtime,
-      [context = context_] { return context->NewFile(".ivf", 0); }, buffer_bytes_};
+      std::move(vectors),
+      [this] { return state()->edits; },
+      context_->runtime,
+      [context = context_] { return context->NewFile(".ivf", 0); },
+      buffer_bytes_};
   SavedIndex checkpoint = saved();
-  auto opened = IvfUpdater::Open(options, checkpoint.files);
+  const auto first = std::make_shared<State>();
+  auto opened = IvfUpdater::Open(options, checkpoint.files, &first->edits);
   if (ReasonOf(opened.status()) == Reason::kOverloaded) return opened.status();
   if (!opened.ok()) {
     VECTRON_LOG_WARN("{}; building the IVF index again", opened.status().ToString());
     checkpoint = {definition()};
     cursor = 1;
-    opened = IvfUpdater::Open(options, {});
+    opened = IvfUpdater::Open(options, {}, &first->edits);
   }
   if (!checkpoint.files.empty()) CoverageMark("ivf_loaded_from_files");
   MutexLock update_lock(update_mutex_);
   VECTRON_ASSIGN_OR_RETURN(updater_, std::move(opened));
   MutexLock lock(mutex_);
-  const auto first = std::make_shared<State>();
   first->tree = updater_->Snapshot();
   first->directory = std::make_shared<IvfDirectory>();
   state_ = first;
@@ -88,11 +93,15 @@ Status IvfIndex::Load(std::shared_ptr<const FieldVectors> vectors, const LiveNum
 }
 
 Status IvfIndex::Add(PointReader* point) {
-  if (!point->HasVector(definition().field_number())) return OkStatus();
-  VECTRON_ASSIGN_OR_RETURN(const NamedVector* vector, point->Vector(definition().field_number()));
+  const size_t field_number = definition().field_number();
+  if (!point->HasVector(field_number)) return OkStatus();
+  if (point->ChangeOf(field_number) != PointReader::VectorChange::kUnknown) {
+    edited_.emplace_back(point->previous_number(), point->number());
+    ++edited_count_;
+    return OkStatus();
+  }
+  VECTRON_ASSIGN_OR_RETURN(const NamedVector* vector, point->Vector(field_number));
   batch_.numbers.push_back(point->number());
-  if (point->ChangeOf(definition().field_number()) == PointReader::VectorChange::kUnchanged)
-    batch_.renumbered.emplace_back(point->previous_number(), point->number());
   batch_.values.insert(batch_.values.end(), vector->values.begin(), vector->values.end());
   const bool is_full = batch_.numbers.size() == kBatchVectorsMax ||
                        batch_.values.size() * sizeof(float) >= kQueueBytesMax / 4;
@@ -100,9 +109,10 @@ Status IvfIndex::Add(PointReader* point) {
 }
 
 Status IvfIndex::EndBatch(const NumberSet* dead, const LiveNumbers& live) {
+  const uint64_t edited_count = std::exchange(edited_count_, 0);
   if (dead != nullptr) {
     MutexLock lock(mutex_);
-    dead_count_ += dead->size();
+    dead_count_ += dead->size() - edited_count;
   }
   return Enqueue(cursor, live);
 }
@@ -111,11 +121,18 @@ Status IvfIndex::Enqueue(Number end, const LiveNumbers& live) {
   {
     MutexLock lock(mutex_);
     end_ = end;
-    if (batch_.numbers.empty()) return OkStatus();
-    queued_count_ += batch_.numbers.size();
-    batch_.values.shrink_to_fit();
+    if (batch_.numbers.empty() && edited_.empty()) return OkStatus();
     const auto next = std::make_shared<State>(*state_);
-    next->batches.push_back(std::make_shared<IvfBatch>(std::exchange(batch_, {})));
+    std::vector<IvfEdits::Edit> edits;
+    for (const auto& [previous, number] : std::exchange(edited_, {}))
+      edits.push_back({next->edits.MemberOf(previous), number});
+    unsaved_count_ += edits.size();
+    next->edits = next->edits.With(std::move(edits));
+    if (!batch_.numbers.empty()) {
+      queued_count_ += batch_.numbers.size();
+      batch_.values.shrink_to_fit();
+      next->batches.push_back(std::make_shared<IvfBatch>(std::exchange(batch_, {})));
+    }
     state_ = next;
   }
   while (IsQueueLong()) {
@@ -136,6 +153,13 @@ bool IvfIndex::IsQueueLong() const {
          (is_current ? std::min(kQueueBytesMax, buffer_bytes_) : buffer_bytes_);
 }
 
+bool IvfIndex::IsRenumberingDue() const {
+  if (state_ == nullptr || state_->edits.empty()) return false;
+  // Each checkpoint writes all edits. Writing the members instead costs about one edit per vector.
+  return kEditCountDivisor * state_->edits.size() + written_edit_count_ >
+         state_->tree->totals().vector_count;
+}
+
 void IvfIndex::DropDead(const LiveNumbers& live) {
   const uint64_t live_count = live.All().size();
   MutexLock lock(mutex_);
@@ -144,7 +168,7 @@ void IvfIndex::DropDead(const LiveNumbers& live) {
   end_ = cursor;
 }
 
-void IvfIndex::Publish(size_t batch_count) {
+void IvfIndex::Publish(size_t batch_count, const IvfEdits& renumbered) {
   StatePtr previous;  // Destroyed after the lock is released.
   const auto next = std::make_shared<State>();
   if (updater_->failure().ok()) next->tree = updater_->Snapshot();
@@ -152,6 +176,8 @@ void IvfIndex::Publish(size_t batch_count) {
   failure_ = updater_->failure();
   if (!failure_.ok()) return;
   next->directory = state_->directory;
+  next->edits = state_->edits.After(renumbered);
+  if (!renumbered.empty()) written_edit_count_ = 0;
   for (size_t i = 0; i < state_->batches.size(); ++i) {
     const size_t count = i < batch_count ? state_->batches[i]->numbers.size() : 0;
     if (i >= batch_count) next->batches.push_back(state_->batches[i]);
@@ -170,16 +196,20 @@ void IvfIndex::Publish(size_t batch_count) {
 }
 
 Status IvfIndex::InsertQueued(const LiveNumbers& live) {
-  const StatePtr current = state();
-  const size_t batch_count = current->batches.size();
-  const StatusOr<size_t> renumbered_count = updater_->Insert(current->batches, live);
-  Publish(batch_count);
-  VECTRON_RETURN_IF_ERROR(renumbered_count.status());
-  if (*renumbered_count > 0) {
-    CoverageMark("ivf_member_renumbered");
+  std::vector<std::shared_ptr<const IvfBatch>> batches;
+  IvfEdits renumbered;
+  {
     MutexLock lock(mutex_);
-    dead_count_ -= std::min<uint64_t>(dead_count_, *renumbered_count);
+    batches = state_->batches;
+    if (IsRenumberingDue()) renumbered = state_->edits;
   }
+  const Status inserted = updater_->Insert(batches, live);
+  if (inserted.ok() && !renumbered.empty()) {
+    CoverageMark("ivf_member_renumbered");
+    updater_->Renumber(renumbered);
+  }
+  Publish(batches.size(), renumbered);
+  VECTRON_RETURN_IF_ERROR(inserted);
   if (!updater_->IsBufferFull()) return OkStatus();
   // On a full disk, reads go on from memory for as long as there is any.
   const MemoryGovernor* const memory = context_->memory;
@@ -188,15 +218,26 @@ Status IvfIndex::InsertQueued(const LiveNumbers& live) {
 }
 
 Status IvfIndex::Checkpoint() {
-  VECTRON_ASSIGN_OR_RETURN(std::vector<IvfFilePtr> files, updater_->Checkpoint());
-  Publish(0);
   SavedIndex saved{definition()};
+  IvfEdits all_edits;
+  uint64_t saved_count = 0;
+  {
+    MutexLock lock(mutex_);
+    saved.cursor = state_->batches.empty() ? end_ : state_->batches.front()->numbers.front();
+    all_edits = state_->edits;
+    saved_count = unsaved_count_;
+  }
+  // A start inserts the points from the cursor on, so their members must be dead then.
+  std::vector<IvfEdits::Edit> edits = all_edits.All();
+  std::erase_if(edits, [&](const IvfEdits::Edit& edit) { return edit.number >= saved.cursor; });
+  VECTRON_ASSIGN_OR_RETURN(std::vector<IvfFilePtr> files, updater_->Checkpoint(edits));
+  Publish(0);
   for (const IvfFilePtr& file : files) saved.files.push_back(file->file);
   MutexLock lock(mutex_);
-  saved.cursor = state_->batches.empty() ? end_ : state_->batches.front()->numbers.front();
   std::swap(saved_, saved);
   files_.swap(files);
-  unsaved_count_ = 0;
+  unsaved_count_ -= saved_count;
+  written_edit_count_ += edits.size();
   has_new_files_ = true;
   return OkStatus();
 }
@@ -243,16 +284,21 @@ Status IvfIndex::CleanSome(const LiveNumbers& live) {
   return status;
 }
 
-bool IvfIndex::NeedsMaintenance() const {
+bool IvfIndex::HasQueuedWork() const {
   MutexLock lock(mutex_);
-  return (queued_count_ > 0 && is_current) || !failure_.ok() ||
-         (!is_erasing_ && (has_plan_ || DueCleanup().has_value()));
+  return is_current && (queued_count_ > 0 || IsRenumberingDue());
+}
+
+bool IvfIndex::NeedsMaintenance() const {
+  if (HasQueuedWork()) return true;
+  MutexLock lock(mutex_);
+  return !failure_.ok() || (!is_erasing_ && (has_plan_ || DueCleanup().has_value()));
 }
 
 StatusOr<bool> IvfIndex::Maintain(const LiveNumbers& live) {
   if (!NeedsMaintenance()) return false;
   MutexLock lock(update_mutex_);
-  if (queued_count_ > 0 && is_current) VECTRON_RETURN_IF_ERROR(InsertQueued(live));
+  if (HasQueuedWork()) VECTRON_RETURN_IF_ERROR(InsertQueued(live));
   if (!is_erasing_) VECTRON_RETURN_IF_ERROR(CleanSome(live));
   return live.end() > 1;
 }
@@ -324,6 +370,7 @@ IndexStats IvfIndex::Stats() const {
   if (state_ == nullptr) return {};
   IndexStats stats{.unindexed_count = queued_count_};
   stats.memory_bytes = state_->tree->totals().memory_bytes + state_->directory->memory_bytes() +
+                       state_->edits.memory_bytes() +
                        stats.unindexed_count * settings().dimension * sizeof(float);
   for (const IvfFilePtr& file : files_) stats.disk_bytes += file->size_bytes;
   return stats;

@@ -50,39 +50,55 @@ bool IsTiny(const IvfState& state, const IvfScope& scope) {
          state.tree->context().list_size_max + scope.vector_count / kMembersPerRead;
 }
 
-// Tests numbers, which come in no order, several times faster than a NumberSet does.
+// Tests members, which come in no order, several times faster than a NumberSet does.
 class ScopeTest {
  public:
-  explicit ScopeTest(const IvfScope& scope) : scope_(scope) {}
+  ScopeTest(const IvfScope& scope, const IvfEdits& edits) : scope_(scope), edits_(edits) {}
 
   Status Prepare() {
     constexpr uint64_t kBitsPerVectorMax = 16;
     if (scope_.selected == nullptr || scope_.selected->empty()) return OkStatus();
     NumberSet::Cursor cursor(scope_.selected);
+    edited_ = edits_.MembersOf(*scope_.selected);
+    VECTRON_RETURN_IF_ERROR(memory_.Add(edited_.size() * sizeof(Number)));
     first_ = cursor.number();
+    for (const Number member : edited_) first_ = std::min(first_, member);
     const uint64_t span = scope_.live->end() - first_;
     if (span > kBitsPerVectorMax * scope_.vector_count) return OkStatus();
     VECTRON_RETURN_IF_ERROR(memory_.Add(span / 8));
     bits_.resize(span / 64 + 1);
+    const auto add = [words = bits_.data(), first = first_](Number member) {
+      words[(member - first) / 64] |= uint64_t{1} << (member - first) % 64;
+    };
     for (uint32_t buffer[256]; cursor.valid();) {
       const uint32_t range = RangeOf(cursor.number());
-      for (const uint32_t low : cursor.Read(buffer)) {
-        const uint64_t bit = NumberAt(range, low) - first_;
-        bits_[bit / 64] |= uint64_t{1} << bit % 64;
-      }
+      for (const uint32_t low : cursor.Read(buffer)) add(NumberAt(range, low));
     }
-    return ChargeWorkOrFail(2 * scope_.selected->size());
+    for (const Number member : edited_) add(member);
+    return ChargeWorkOrFail(2 * (scope_.selected->size() + edited_.size()));
   }
 
-  bool operator()(Number number) const {
-    if (bits_.empty())
-      return scope_.selected ? scope_.selected->Contains(number) : scope_.live->Contains(number);
-    const uint64_t bit = number - first_;
+  // The members of the selected points that have been edited.
+  std::span<const Number> edited() const { return edited_; }
+
+  bool operator()(Number member) const {
+    if (bits_.empty()) return IsInSets(member);
+    const uint64_t bit = member - first_;
     return bit / 64 < bits_.size() && (bits_[bit / 64] >> bit % 64 & 1) != 0;
   }
 
  private:
+  bool IsInSets(Number member) const {
+    const auto has = [this](Number number) {
+      return scope_.selected ? scope_.selected->Contains(number) : scope_.live->Contains(number);
+    };
+    return has(member) ||
+           (!edits_.empty() && !scope_.live->Contains(member) && has(edits_.NumberOf(member)));
+  }
+
   const IvfScope& scope_;
+  const IvfEdits& edits_;
+  std::vector<Number> edited_;
   Number first_ = 0;
   std::vector<uint64_t> bits_;
   MemoryCharge memory_;
@@ -144,6 +160,7 @@ NumberSet NumbersOf(const IvfState& state) {
   NumberSet numbers;
   for (const std::shared_ptr<const IvfBatch>& batch : state.batches)
     numbers |= NumberSet::Of(batch->numbers);
+  for (const IvfEdits::Edit& edit : state.edits.All()) numbers.Add(edit.number);
   for (IvfNodeId id = 0; id < state.tree->id_end(); ++id) {
     const IvfNode* const list = state.tree->Find(id);
     if (list == nullptr || list->level > 0 || !ChargeWork(list->members.size() * work::kLookup))
@@ -196,7 +213,7 @@ class IvfSearch {
     VECTRON_RETURN_IF_ERROR(CompareBatches());
     if (scope_.selected != nullptr && state_.directory != nullptr &&
         scope_.selected->size() < scope_.vector_count / kListedMatchesDivisor) {
-      lists_ = state_.directory->Find(tree_, *scope_.selected);
+      lists_ = state_.directory->Find(tree_, *scope_.selected, is_in_scope_.edited());
     }
     if (lists_.has_value() && lists_->count == 0) return Finish();
     std::vector<float> row(space_.row_size());
@@ -233,7 +250,7 @@ class IvfSearch {
 
     double bound;  // The lowest likely value of its measure.
     double estimate;
-    Number number;
+    Number member;
     double position;  // The value of `code_count_` after its list.
   };
   // Chunks whose codes are read together.
@@ -299,17 +316,17 @@ class IvfSearch {
     absl::flat_hash_map<Number, double> first_positions;
     first_positions.reserve(rule_.watched_count);
     for (const Candidate& candidate : candidates_) {
-      if (const auto found = first_positions.find(candidate.number);
+      if (const auto found = first_positions.find(candidate.member);
           found != first_positions.end()) {
         found->second = std::min(found->second, candidate.position);
       } else if (first_positions.size() < rule_.watched_count) {
-        first_positions.emplace(candidate.number, candidate.position);
+        first_positions.emplace(candidate.member, candidate.position);
       }
     }
     const size_t early_count = rule_.watched_count - rule_.late_count_max;
     if (first_positions.size() < early_count) return HUGE_VAL;
     std::vector<double> positions;
-    for (const auto& [number, position] : first_positions) positions.push_back(position);
+    for (const auto& [member, position] : first_positions) positions.push_back(position);
     const auto last_early = positions.begin() + static_cast<ptrdiff_t>(early_count - 1);
     std::nth_element(positions.begin(), last_early, positions.end());
     const double share = std::max(*last_early, 1.0) / (2 * static_cast<double>(SizeOf(scope_)));
@@ -379,8 +396,8 @@ class IvfSearch {
         if (!is_in_scope_(batch->numbers[i])) continue;
         SearchTrace::AddCompared(1);
         VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::DistanceCost(space_.dimension())));
-        VECTRON_RETURN_IF_ERROR(
-            Add(HitOf(batch->numbers[i], &batch->values[i * space_.dimension()])));
+        VECTRON_RETURN_IF_ERROR(Add(HitOf(state_.edits.NumberOf(batch->numbers[i]),
+                                          &batch->values[i * space_.dimension()])));
       }
     }
     return OkStatus();
@@ -451,7 +468,7 @@ class IvfSearch {
   Status Estimate(Probe& probe, const ChunkBatch& batch) {
     const std::vector<IvfChunkRef>& refs = batch.refs;
     VECTRON_ASSIGN_OR_RETURN(const std::vector<PagePtr> codes,
-                             ReadChunks(tree_.context(), *scope_.source, refs, Caching::kFill));
+                             ReadChunks(tree_.context(), member_vectors_, refs, Caching::kFill));
     const double cursor = CursorMeasure();
     for (size_t r = 0; r < refs.size(); ++r) {
       if (r + 1 < refs.size()) PrefetchCodes(space_, codes[r + 1], batch.MatchesOf(r + 1));
@@ -467,13 +484,13 @@ class IvfSearch {
       for (size_t i = 0; i < values.size(); ++i) {
         const double bound = values[i] - optimism_ * errors[i] - rounding;
         if (!(bound < dropped_bound_)) continue;
-        const Number number =
+        const Number member =
             list.members[refs[r].first_member + (matches.empty() ? i : matches[i])].number();
-        if (matches.empty() && !is_in_scope_(number)) continue;
+        if (matches.empty() && !is_in_scope_(member)) continue;
         if (values[i] + kErrorsMax * errors[i] + rounding < cursor) {
           ++earlier_count_;
         } else {
-          candidates_.push_back({bound, values[i], number, batch.lists[r].position});
+          candidates_.push_back({bound, values[i], member, batch.lists[r].position});
         }
       }
       if (candidates_.size() / 2 <= candidate_count_max_) continue;
@@ -507,8 +524,8 @@ class IvfSearch {
       // Small rounds tighten the threshold sooner, and large ones wait less for the disk.
       const size_t round_size = std::max<size_t>(options_.k + 6, rescored_.size());
       for (; next < candidates_.size() && numbers.size() < round_size; ++next) {
-        const Number number = candidates_[next].number;
         if (candidates_[next].bound > threshold_ && rescored_.size() >= rescored_min) break;
+        const Number number = state_.edits.NumberOf(candidates_[next].member);
         if (rescored_.try_emplace(number, NAN).second) numbers.push_back(number);
       }
       if (numbers.empty()) return OkStatus();
@@ -530,6 +547,7 @@ class IvfSearch {
   const SearchOptions& options_;
   const ExactQuery exact_;
   const HitOrder order_;
+  const MemberVectors member_vectors_{scope_.source, [this] { return state_.edits; }};
   const size_t share_of_k_ = std::min<size_t>(options_.ShareOf(options_.k), SizeOf(scope_));
   const double recall_ = options_.effort.Recall(share_of_k_);
   const StoppingRule rule_{recall_, share_of_k_};
@@ -604,7 +622,7 @@ class IvfExampleIndex final : public ExampleIndex {
     const IvfTree& tree = *state_.tree;
     for (const IvfNode* node = &tree.node(tree.root()); !node->members.empty();) {
       const IvfMember member = node->members[random.Below(node->members.size())];
-      if (node->level == 0) return VectorOf({0, 0, member.number()});
+      if (node->level == 0) return VectorOf({0, 0, state_.edits.NumberOf(member.number())});
       node = &tree.node(member.node());
     }
     return std::nullopt;
@@ -623,7 +641,7 @@ StatusOr<std::vector<Hit>> SearchIvf(const IvfState& state, const IvfScope& scop
                                      std::span<const float> query, const SearchOptions& options) {
   VECTRON_RETURN_IF_ERROR(state.tree->space().Validate(query, "query"));
   if (SizeOf(scope) == 0) return std::vector<Hit>();
-  ScopeTest is_in_scope(scope);
+  ScopeTest is_in_scope(scope, state.edits);
   IvfSearch search(state, scope, is_in_scope, query, options);
   if ((options.exact && !options.effort.is_reference) || IsTiny(state, scope)) return search.Scan();
   VECTRON_RETURN_IF_ERROR(is_in_scope.Prepare());
@@ -635,7 +653,7 @@ StatusOr<std::vector<ScoredHit>> SearchByExamples(const IvfState& state, const I
                                                   const SearchOptions& options) {
   for (const std::span<const float> example : query.vectors())
     VECTRON_RETURN_IF_ERROR(state.tree->space().Validate(example, "query"));
-  ScopeTest is_in_scope(scope);
+  ScopeTest is_in_scope(scope, state.edits);
   VECTRON_RETURN_IF_ERROR(is_in_scope.Prepare());
   return SearchByExamples(IvfExampleIndex(state, scope, is_in_scope), query, options);
 }

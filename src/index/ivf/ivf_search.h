@@ -10,16 +10,15 @@
 #include "index/common/live_numbers.h"
 #include "index/common/search_options.h"
 #include "index/ivf/ivf_directory.h"
+#include "index/ivf/ivf_edits.h"
 #include "index/ivf/ivf_tree.h"
 
 namespace vectron::index {
 
 // Vectors that wait to be inserted. Searches compare all of them.
 struct IvfBatch {
-  std::vector<Number> numbers;
+  std::vector<Number> numbers;  // They count as members.
   std::vector<float> values;
-  // For each point that kept its vector in a write, the number that it had before, and its new one.
-  std::vector<std::pair<Number, Number>> renumbered = {};
 };
 
 // An IVF index at one moment. Immutable.
@@ -27,6 +26,7 @@ struct IvfState {
   std::shared_ptr<const IvfTree> tree;
   std::vector<std::shared_ptr<const IvfBatch>> batches;  // Oldest first.
   std::shared_ptr<IvfDirectory> directory = nullptr;     // Shared by all states. May be null.
+  IvfEdits edits = {};
 };
 
 // The points that a search may return. The index must have those of them that have a vector.

@@ -42,16 +42,18 @@ class IvfTest : public ::testing::Test {
     metric_ = metric;
     options_ = {
         std::make_shared<IvfContext>(IvfContext{IvfSpace(metric, dimension), list_size_max}),
-        source_, &SystemRuntime(),
+        source_,
+        [this] { return edits_; },
+        &SystemRuntime(),
         [this]() -> StatusOr<IndexFilePtr> {
           return std::make_shared<IndexFile>(dir_.Join(std::to_string(++file_count_)));
         },
         /*buffer_bytes=*/256 << 10};
-    updater_ = IvfUpdater::Open(options_, {}).value();
+    updater_ = IvfUpdater::Open(options_, {}, &edits_).value();
     directory_ = std::make_shared<IvfDirectory>();
   }
 
-  StatusOr<size_t> InsertBatch(IvfBatch batch) {
+  Status InsertBatch(IvfBatch batch) {
     return updater_->Insert({{std::make_shared<const IvfBatch>(std::move(batch))}}, live_);
   }
 
@@ -66,7 +68,7 @@ class IvfTest : public ::testing::Test {
         source_->vectors[batch.numbers.back()] = vectors[next];
       }
       live_ = live_.After(batch.numbers.back() + 1, {});
-      ASSERT_EQ(InsertBatch(std::move(batch)).status(), OkStatus());
+      ASSERT_EQ(InsertBatch(std::move(batch)), OkStatus());
       if (!updater_->IsBufferFull()) continue;
       Checkpoint();
       Clean(Cleanup::kFiles);
@@ -83,25 +85,23 @@ class IvfTest : public ::testing::Test {
     live_ = live_.After(live_.end(), dead);
   }
 
-  // Gives points new numbers, as an edit of their payloads does. Returns how many of them kept
-  // their places in the lists.
+  // Gives points new numbers, as an edit of their payloads does.
   template <typename Predicate>
-  size_t Edit(const Predicate& should_edit) {
-    IvfBatch batch;
+  void Edit(const Predicate& should_edit) {
+    std::vector<IvfEdits::Edit> edits;
     NumberSet dead;
     Number next = live_.end();
     for (const auto& [number, vector] : std::map(source_->vectors)) {
       if (!should_edit(number)) continue;
-      batch.numbers.push_back(next);
-      batch.values.insert(batch.values.end(), vector.begin(), vector.end());
-      batch.renumbered.emplace_back(number, next);
+      edits.push_back({edits_.MemberOf(number), next});
       source_->vectors[next++] = vector;
       source_->vectors.erase(number);
       dead.Add(number);
     }
     live_ = live_.After(next, dead);
-    return InsertBatch(std::move(batch)).value();
+    edits_ = edits_.With(std::move(edits));
   }
+  void Renumber() { updater_->Renumber(std::exchange(edits_, {})); }
 
   void Clean(Cleanup cleanup) {
     updater_->PlanCleanup(cleanup, live_);
@@ -109,14 +109,15 @@ class IvfTest : public ::testing::Test {
   }
 
   void Checkpoint() {
-    const std::vector<IvfFilePtr> files = updater_->Checkpoint().value();
+    const std::vector<IvfFilePtr> files = updater_->Checkpoint(edits_.All()).value();
     saved_.clear();
     for (const IvfFilePtr& file : files) saved_.push_back(file->file);
   }
 
   std::vector<Hit> Search(const std::vector<float>& query, const SearchOptions& options,
                           const NumberSet* selected = nullptr) {
-    return SearchIvf({updater_->Snapshot(), {}, directory_}, Scope(selected), query, options)
+    return SearchIvf({updater_->Snapshot(), {}, directory_, edits_}, Scope(selected), query,
+                     options)
         .value();
   }
   IvfScope Scope(const NumberSet* selected) const {
@@ -159,7 +160,7 @@ class IvfTest : public ::testing::Test {
     std::multiset<Number> numbers;
     for (const IvfMember member : node.members) {
       if (node.level > 0) numbers.merge(Members(tree, member.node()));
-      if (node.level == 0 && !member.is_spilled()) numbers.insert(member.number());
+      if (node.level == 0 && !member.is_spilled()) numbers.insert(edits_.NumberOf(member.number()));
     }
     return numbers;
   }
@@ -182,6 +183,7 @@ class IvfTest : public ::testing::Test {
   const std::shared_ptr<MapSource> source_ = std::make_shared<MapSource>();
   Metric metric_ = Metric::kL2;
   LiveNumbers live_;
+  IvfEdits edits_;
   int file_count_ = 0;
   size_t batch_size_max_ = 512;
   std::shared_ptr<IvfDirectory> directory_;
@@ -302,18 +304,32 @@ TEST_F(IvfTest, FilteredSearchScoresOnlyMatchesAndSeesLaterChanges) {
     EXPECT_LE(trace.compared_count(), 2 * count);
   }
   const auto tree = updater_->Snapshot();
-  const std::optional<IvfTree::ListSet> lists = IvfDirectory().Find(*tree, selected);
+  const std::optional<IvfTree::ListSet> lists = IvfDirectory().Find(*tree, selected, {});
   ASSERT_TRUE(lists.has_value());
   EXPECT_LE(lists->count, selected.size());
 }
 
-TEST_F(IvfTest, SingleEditInALargeTreeKeepsItsPlace) {
-  Create(Metric::kCosine, 16);
-  Insert(testing::ClusteredVectors(12'000, 16, 1));
-  size_t kept_count = 0;
-  for (Number edited = 1'000; edited < 11'000; edited += 200)
-    kept_count += Edit([edited](Number number) { return number == edited; });
-  EXPECT_GE(kept_count, 45u);
+TEST_F(IvfTest, EditedPointsSurviveSplitsAndErasureAndAreFound) {
+  Create(Metric::kL2, 32);
+  Vectors vectors = testing::ClusteredVectors(6'050, 32, 1);
+  const Vectors queries = TakeQueries(&vectors);
+  for (auto first = vectors.begin(); first != vectors.end(); first += 2'000) {
+    Insert({first, first + 2'000});
+    Edit([](Number number) { return number % 3 > 0; });
+  }
+  Delete([](Number number) { return number % 7 == 0; });
+  Clean(Cleanup::kAllDead);
+  ExpectHasExactlyLiveNumbers();
+  EXPECT_GE(Recall(queries, 64), 0.98);
+  for (const Number divisor : {2, 20}) {
+    NumberSet selected;
+    for (const auto& [number, vector] : source_->vectors) {
+      if (number % divisor == 0) selected.Add(number);
+    }
+    EXPECT_GE(Recall(queries, 64, &selected), 0.98) << divisor;
+    const auto count = static_cast<uint32_t>(selected.size());
+    EXPECT_EQ(Search(queries[0], {.k = count}, &selected).size(), count);
+  }
 }
 
 TEST_F(IvfTest, EachSearchFindsTheEffortForItsTarget) {
@@ -415,13 +431,14 @@ TEST_F(IvfTest, EveryCheckpointLoadsAsItWasWritten) {
     Insert(vectors);
     Delete([&](Number) { return random.Below(round % 13 == 12 ? 2 : 50) == 0; });
     if (round % 3 > 0) Edit([&](Number) { return random.Below(20) == 0; });
+    if (round % 4 == 0) Renumber();
     Clean(static_cast<Cleanup>(random.Below(2) == 0 ? 0 : random.Below(5)));
     Checkpoint();
     const std::vector<Hit> hits = Search(vectors[0], {.effort = {.ef = 16}});
     const auto tree = updater_->Snapshot();
     // A crash leaves the files of a cleanup unlisted.
     if (round % 2 == 0) Clean(Cleanup::kAllChunks);
-    updater_ = IvfUpdater::Open(options_, saved_).value();
+    updater_ = IvfUpdater::Open(options_, saved_, &edits_).value();
     const auto loaded = updater_->Snapshot();
     ASSERT_EQ(Members(*loaded, loaded->root()), Members(*tree, tree->root()));
     EXPECT_EQ(loaded->totals().chunk_count, tree->totals().chunk_count);
@@ -429,23 +446,21 @@ TEST_F(IvfTest, EveryCheckpointLoadsAsItWasWritten) {
   }
 }
 
-TEST_F(IvfTest, PayloadEditWritesNoCodes) {
+TEST_F(IvfTest, RenumberingWritesNoCodes) {
   Create(Metric::kL2, 32);
   Vectors vectors = testing::ClusteredVectors(3'050, 32, 1);
   const Vectors queries = TakeQueries(&vectors);
   Insert(vectors);
-  // The first vectors came when there was only one list, so they are inserted again.
-  EXPECT_GE(Edit([](Number) { return true; }), 2'900);
-  Clean(Cleanup::kAllDead);
   Checkpoint();
   const size_t file_count = saved_.size();
   for (int round = 0; round < 3; ++round) {
-    EXPECT_EQ(Edit([](Number) { return true; }), 3'000);
+    Edit([](Number) { return true; });
+    Renumber();
     Checkpoint();
     EXPECT_EQ(updater_->files().back()->code_bytes, 0);
     EXPECT_EQ(saved_.size(), file_count + 1);
   }
-  updater_ = IvfUpdater::Open(options_, saved_).value();
+  updater_ = IvfUpdater::Open(options_, saved_, &edits_).value();
   ExpectHasExactlyLiveNumbers();
   EXPECT_GE(Recall(queries, 64), 0.98);
 }
@@ -506,15 +521,17 @@ TEST_F(IvfTest, DamagedCodesAreComputedAgain) {
   Vectors vectors = testing::ClusteredVectors(3'050, 32, 1);
   const Vectors queries = TakeQueries(&vectors);
   Insert(vectors);
+  Edit([](Number number) { return number % 2 == 0; });
   Checkpoint();
   for (const IndexFilePtr& file : saved_)
     testing::WriteFile(file->path(), std::string(std::filesystem::file_size(file->path()), 'x'));
-  EXPECT_EQ(ReasonOf(IvfUpdater::Open(options_, saved_).status()), Reason::kCorruption);
+  IvfEdits unused;
+  EXPECT_EQ(ReasonOf(IvfUpdater::Open(options_, saved_, &unused).status()), Reason::kCorruption);
 
   EXPECT_GE(Recall(queries, 64), 0.98);
   Clean(Cleanup::kFiles);
   Checkpoint();
-  updater_ = IvfUpdater::Open(options_, saved_).value();
+  updater_ = IvfUpdater::Open(options_, saved_, &edits_).value();
   EXPECT_GE(Recall(queries, 64), 0.98);
   for (const IvfFilePtr& file : updater_->files()) EXPECT_FALSE(file->is_damaged);
 }
@@ -523,8 +540,8 @@ TEST_F(IvfTest, FailedReadIsNotCheckpointed) {
   Create(Metric::kL2, 8);
   Insert(testing::ClusteredVectors(48, 8, 1));
   source_->error = Corruption("a test");
-  EXPECT_EQ(InsertBatch({{49}, std::vector<float>(8)}).status(), source_->error);
-  EXPECT_EQ(updater_->Checkpoint().status(), source_->error);
+  EXPECT_EQ(InsertBatch({{49}, std::vector<float>(8)}), source_->error);
+  EXPECT_EQ(updater_->Checkpoint(edits_.All()).status(), source_->error);
 }
 
 }  // namespace

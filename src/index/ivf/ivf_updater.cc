@@ -24,38 +24,34 @@ constexpr size_t kFileCountTarget = 64;
 }  // namespace
 
 StatusOr<std::unique_ptr<IvfUpdater>> IvfUpdater::Open(Options options,
-                                                       std::span<const IndexFilePtr> files) {
+                                                       std::span<const IndexFilePtr> files,
+                                                       IvfEdits* edits) {
   std::vector<IvfFilePtr> loaded;
-  VECTRON_ASSIGN_OR_RETURN(IvfTree tree, LoadIvfTree(options.context, files, &loaded));
+  VECTRON_ASSIGN_OR_RETURN(IvfTree tree, LoadIvfTree(options.context, files, &loaded, edits));
   return std::unique_ptr<IvfUpdater>(
       new IvfUpdater(std::move(options), std::move(tree), std::move(loaded)));
 }
 
 IvfUpdater::IvfUpdater(Options options, IvfTree tree, std::vector<IvfFilePtr> files)
     : options_(std::move(options)),
-      writer_(std::move(tree), options_.source, options_.runtime),
+      writer_(std::move(tree),
+              std::make_shared<MemberVectors>(options_.source.get(), options_.newest_edits),
+              options_.runtime),
       files_(std::move(files)) {}
 
-StatusOr<size_t> IvfUpdater::Insert(std::span<const std::shared_ptr<const IvfBatch>> batches,
-                                    const LiveNumbers& live) {
+Status IvfUpdater::Insert(std::span<const std::shared_ptr<const IvfBatch>> batches,
+                          const LiveNumbers& numbers) {
   VECTRON_RETURN_IF_ERROR(failure_);
+  const LiveMembers live{numbers, options_.newest_edits()};
   const size_t dimension = tree().space().dimension();
-  absl::flat_hash_map<Number, Number> next;
   std::vector<IvfWriter::Vector> vectors;
   for (const std::shared_ptr<const IvfBatch>& batch : batches) {
-    for (const auto& [previous, number] : batch->renumbered) {
-      if (IsKnownDead(live, previous)) next[previous] = number;
-    }
     for (size_t i = 0; i < batch->numbers.size(); ++i) {
-      if (!IsKnownDead(live, batch->numbers[i]))
+      if (!live.IsKnownDead(batch->numbers[i]))
         vectors.push_back({batch->numbers[i], &batch->values[i * dimension]});
     }
   }
-  const NumberSet renumbered = writer_.Renumber(next, vectors);
-  std::erase_if(vectors, [&](const auto& vector) { return renumbered.Contains(vector.number); });
-  failure_ = writer_.Insert(vectors, live);
-  VECTRON_RETURN_IF_ERROR(failure_);
-  return renumbered.size();
+  return failure_ = writer_.Insert(vectors, live);
 }
 
 uint64_t IvfUpdater::BufferBytes() const {
@@ -64,28 +60,30 @@ uint64_t IvfUpdater::BufferBytes() const {
 
 bool IvfUpdater::IsBufferFull() const { return tree().totals().unsaved_bytes >= BufferBytes(); }
 
-Status IvfUpdater::Write(std::vector<IvfNodeId> ids) {
+Status IvfUpdater::Write(std::vector<IvfNodeId> ids, std::span<const IvfEdits::Edit> edits) {
   std::erase_if(ids, [this](IvfNodeId id) {
     const IvfNode* const node = tree().Find(id);
     return node == nullptr || (node->chunks.back().file != nullptr && !node->has_unsaved_numbers);
   });
   VECTRON_ASSIGN_OR_RETURN(IndexFilePtr file, options_.new_file());
-  VECTRON_ASSIGN_OR_RETURN(IvfFilePtr written,
-                           WriteIvfFile(std::move(file), ids, options_.runtime, &writer_.tree()));
+  VECTRON_ASSIGN_OR_RETURN(IvfFilePtr written, WriteIvfFile(std::move(file), ids, edits,
+                                                            options_.runtime, &writer_.tree()));
   files_.push_back(std::move(written));
   return OkStatus();
 }
 
-StatusOr<std::vector<IvfFilePtr>> IvfUpdater::Checkpoint() {
+StatusOr<std::vector<IvfFilePtr>> IvfUpdater::Checkpoint(std::span<const IvfEdits::Edit> edits) {
   VECTRON_RETURN_IF_ERROR(failure_);
   std::vector<IvfNodeId> ids(tree().id_end());
   for (IvfNodeId id = 0; id < ids.size(); ++id) ids[id] = id;
   VECTRON_RETURN_IF_ERROR(Write(std::move(ids)));
+  // They get a file of their own, which the next checkpoint can drop.
+  if (!edits.empty()) VECTRON_RETURN_IF_ERROR(Write({}, edits));
   has_cleaned_ = false;
   const std::vector<std::optional<uint64_t>> used = MeasureFiles();
   std::vector<IvfFilePtr> kept;
   for (size_t i = 0; i < files_.size(); ++i) {
-    // The last one names the root.
+    // The last one names the root, and has the edits.
     if (used[i].has_value() || i + 1 == files_.size()) kept.push_back(files_[i]);
   }
   return files_ = std::move(kept);
@@ -108,7 +106,8 @@ std::vector<std::optional<uint64_t>> IvfUpdater::MeasureFiles() const {
   return used;
 }
 
-void IvfUpdater::PlanCleanup(Cleanup cleanup, const LiveNumbers& live) {
+void IvfUpdater::PlanCleanup(Cleanup cleanup, const LiveNumbers& numbers) {
+  const LiveMembers live{numbers, options_.newest_edits()};
   cleanup_ = cleanup;
   evacuated_.clear();
   planned_.clear();
@@ -136,13 +135,13 @@ void IvfUpdater::PlanCleanup(Cleanup cleanup, const LiveNumbers& live) {
 }
 
 std::optional<size_t> IvfUpdater::FirstChunkToRewrite(const IvfNode& node,
-                                                      const LiveNumbers& live) const {
+                                                      const LiveMembers& live) const {
   if (MustRecenter(node, live) || (cleanup_ == Cleanup::kAllChunks && node.chunks.size() > 1))
     return 0;
   if (node.member_file != nullptr && evacuated_.contains(node.member_file->cache_owner)) return 0;
   if (node.level == 0 && cleanup_ != Cleanup::kFiles && cleanup_ != Cleanup::kAllGarbage) {
     size_t dead_count = 0;
-    for (const IvfMember member : node.members) dead_count += IsKnownDead(live, member.number());
+    for (const IvfMember member : node.members) dead_count += live.IsKnownDead(member.number());
     if (dead_count > (cleanup_ == Cleanup::kAllDead ? 0 : node.members.size() / kDeadDivisor))
       return 0;
   }
@@ -159,8 +158,9 @@ std::optional<size_t> IvfUpdater::FirstChunkToRewrite(const IvfNode& node,
   return std::nullopt;
 }
 
-Status IvfUpdater::CleanSome(const LiveNumbers& live) {
+Status IvfUpdater::CleanSome(const LiveNumbers& numbers) {
   VECTRON_RETURN_IF_ERROR(failure_);
+  const LiveMembers live{numbers, options_.newest_edits()};
   const uint64_t code_bytes = 2 * tree().totals().vector_count * BytesPerCode(tree().space());
   const uint64_t end_bytes = tree().totals().unsaved_bytes +
                              std::max(options_.buffer_bytes / 2, code_bytes / kFileCountTarget);

@@ -24,7 +24,8 @@ class IvfUpdater {
  public:
   struct Options {
     std::shared_ptr<const IvfContext> context;
-    std::shared_ptr<const VectorSource> source;
+    std::shared_ptr<const VectorSource> source;  // Has the vectors by number.
+    std::function<IvfEdits()> newest_edits;      // See MemberVectors.
     Runtime* runtime = nullptr;
     std::function<StatusOr<IndexFilePtr>()> new_file;
     uint64_t buffer_bytes = 16 << 20;  // Of unsaved codes. A large index takes more.
@@ -37,29 +38,33 @@ class IvfUpdater {
     kAllGarbage,  // Leaves no chunk in a file that is not in use at the time of planning.
   };
 
-  // `files` are those of a checkpoint, or none. See LoadIvfTree for errors.
+  // `files` are those of a checkpoint, or none. Sets `edits` to the checkpoint's. See LoadIvfTree
+  // for errors.
   static StatusOr<std::unique_ptr<IvfUpdater>> Open(Options options,
-                                                    std::span<const IndexFilePtr> files);
+                                                    std::span<const IndexFilePtr> files,
+                                                    IvfEdits* edits);
 
   std::shared_ptr<const IvfTree> Snapshot() { return writer_.tree().Snapshot(); }
   const std::vector<IvfFilePtr>& files() const { return files_; }
   // An error of the source, which has left the tree half changed.
   const Status& failure() const { return failure_; }
 
-  // Inserts the vectors of consecutive batches. Returns how many of them only took the place of
-  // their point's previous number, which is much cheaper. See IvfWriter for `live`.
-  StatusOr<size_t> Insert(std::span<const std::shared_ptr<const IvfBatch>> batches,
-                          const LiveNumbers& live);
+  // Inserts the vectors of consecutive batches. Here and below, `numbers` may be out of date.
+  Status Insert(std::span<const std::shared_ptr<const IvfBatch>> batches,
+                const LiveNumbers& numbers);
+  // See IvfWriter. Their members must have been inserted. Before the next call of another method,
+  // `newest_edits` must have dropped them with IvfEdits::After.
+  void Renumber(const IvfEdits& edits) { writer_.Renumber(edits); }
   bool IsBufferFull() const;
-  // Returns the files that hold the tree as it is now, oldest first.
-  StatusOr<std::vector<IvfFilePtr>> Checkpoint();
+  // Returns the files that hold the tree as it is now and `edits`, oldest first.
+  StatusOr<std::vector<IvfFilePtr>> Checkpoint(std::span<const IvfEdits::Edit> edits);
   // Whether the cleanup has done work that only a checkpoint makes durable.
   bool has_cleaned() const { return has_cleaned_; }
 
   // Replaces the previous plan.
-  void PlanCleanup(Cleanup cleanup, const LiveNumbers& live);
+  void PlanCleanup(Cleanup cleanup, const LiveNumbers& numbers);
   bool has_plan() const { return !planned_.empty(); }
-  Status CleanSome(const LiveNumbers& live);
+  Status CleanSome(const LiveNumbers& numbers);
 
  private:
   IvfUpdater(Options options, IvfTree tree, std::vector<IvfFilePtr> files);
@@ -68,11 +73,11 @@ class IvfUpdater {
   uint64_t BufferBytes() const;
   // Returns the bytes in use of each of `files_`, or nullopt if nothing in it is in use.
   std::vector<std::optional<uint64_t>> MeasureFiles() const;
-  bool MustRecenter(const IvfNode& node, const LiveNumbers& live) const {
+  bool MustRecenter(const IvfNode& node, const LiveMembers& live) const {
     return cleanup_ == Cleanup::kAllDead && CountLostOriginals(node, live) > 0;
   }
-  std::optional<size_t> FirstChunkToRewrite(const IvfNode& node, const LiveNumbers& live) const;
-  Status Write(std::vector<IvfNodeId> ids);
+  std::optional<size_t> FirstChunkToRewrite(const IvfNode& node, const LiveMembers& live) const;
+  Status Write(std::vector<IvfNodeId> ids, std::span<const IvfEdits::Edit> edits = {});
 
   const Options options_;
   IvfWriter writer_;

@@ -1,5 +1,7 @@
 #include "index/ivf/ivf_writer.h"
 
+#include <absl/container/flat_hash_map.h>
+
 #include <algorithm>
 #include <atomic>
 #include <cmath>
@@ -28,10 +30,6 @@ constexpr uint64_t kBatchDivisor = 8;
 // This much work, about a millisecond, justifies starting a thread.
 constexpr size_t kVectorsPerThread = 32;
 constexpr size_t kListsPerThread = 64;
-// Looking through the members of this many vectors takes about as long as finding the lists near
-// one, which are this many.
-constexpr uint64_t kScannedVectorsPerLookup = 10'000;
-constexpr size_t kLookedUpListCount = 32;
 constexpr int kTwoMeansRounds = 4;
 
 size_t PositionOf(const IvfNode& node, Number number) {
@@ -42,10 +40,10 @@ size_t PositionOf(const IvfNode& node, Number number) {
 
 }  // namespace
 
-size_t CountLostOriginals(const IvfNode& node, const LiveNumbers& live) {
+size_t CountLostOriginals(const IvfNode& node, const LiveMembers& live) {
   size_t count = node.lost_original_count;
   for (size_t i = 0; node.level == 0 && i < node.original_count && i < node.members.size(); ++i)
-    count += IsKnownDead(live, node.members[i].number()) ? 1 : 0;
+    count += live.IsKnownDead(node.members[i].number()) ? 1 : 0;
   return count;
 }
 
@@ -74,7 +72,7 @@ void IvfWriter::InParallel(size_t count, size_t count_per_thread,
   });
 }
 
-Status IvfWriter::Insert(std::span<const Vector> vectors, const LiveNumbers& live) {
+Status IvfWriter::Insert(std::span<const Vector> vectors, const LiveMembers& live) {
   while (!vectors.empty()) {
     const size_t count =
         std::min<size_t>(vectors.size(), tree_.totals().vector_count / kBatchDivisor + 1);
@@ -84,7 +82,7 @@ Status IvfWriter::Insert(std::span<const Vector> vectors, const LiveNumbers& liv
   return OkStatus();
 }
 
-Status IvfWriter::InsertBatch(std::span<const Vector> vectors, const LiveNumbers& live) {
+Status IvfWriter::InsertBatch(std::span<const Vector> vectors, const LiveMembers& live) {
   const auto rows = std::make_unique_for_overwrite<float[]>(vectors.size() * space_.row_size());
   const size_t copy_count = tree_.totals().list_count > 1 ? 2 : 1;
   std::vector<Placement> placements(copy_count * vectors.size());
@@ -117,7 +115,7 @@ Status IvfWriter::InsertBatch(std::span<const Vector> vectors, const LiveNumbers
 
 StatusOr<std::vector<IvfWriter::Clustering>> IvfWriter::Place(std::vector<Placement> placements,
                                                               bool may_reassign,
-                                                              const LiveNumbers& live) {
+                                                              const LiveMembers& live) {
   struct Addition {
     IvfNodeId id;
     std::vector<Entry> entries;
@@ -154,58 +152,27 @@ StatusOr<std::vector<IvfWriter::Clustering>> IvfWriter::Place(std::vector<Placem
   return clusterings;
 }
 
-std::vector<IvfNodeId> IvfWriter::ListsToRenumber(const absl::flat_hash_map<Number, Number>& next,
-                                                  std::span<const Vector> vectors) const {
-  std::vector<IvfNodeId> ids;
-  if (next.size() * kScannedVectorsPerLookup > tree_.totals().vector_count) {
-    for (IvfNodeId id = 0; id < tree_.id_end(); ++id) ids.push_back(id);
-    return ids;
+void IvfWriter::Renumber(const IvfEdits& edits) {
+  absl::flat_hash_map<Number, Number> numbers(edits.size());
+  for (const auto& [member, number] : edits.All()) {
+    VECTRON_CHECK(number <= IvfMember::kNumberMax);
+    numbers[member] = number;
   }
-  NumberSet wanted;
-  for (const auto& [previous, number] : next) wanted.Add(number);
-  std::vector<float> row(space_.row_size());
-  for (const Vector& vector : vectors) {
-    if (!wanted.Contains(vector.number)) continue;
-    space_.MakeRow(vector.values, row.data());
-    Probe probe(&space_, row.data());
-    for (const Match& match : tree_.Nearest(probe, kInsertion, 0, kLookedUpListCount))
-      ids.push_back(match.id);
-  }
-  std::sort(ids.begin(), ids.end());
-  ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
-  return ids;
-}
-
-NumberSet IvfWriter::Renumber(const absl::flat_hash_map<Number, Number>& next,
-                              std::span<const Vector> vectors) {
-  if (next.empty()) return {};
-  absl::flat_hash_map<Number, int> list_counts;
-  std::vector<IvfNodeId> ids;
-  for (const IvfNodeId id : ListsToRenumber(next, vectors)) {
-    const IvfNode* const node = tree_.Find(id);
-    if (node == nullptr || node->level > 0) continue;
-    for (const IvfMember member : node->members) {
-      if (!next.contains(member.number())) continue;
-      ++list_counts[member.number()];
-      if (ids.empty() || ids.back() != id) ids.push_back(id);
+  const auto is_edited = [&](IvfMember member) { return numbers.contains(member.number()); };
+  for (IvfNodeId id = 0; id < tree_.id_end(); ++id) {
+    const IvfNode* const list = tree_.Find(id);
+    if (list == nullptr || list->level > 0 ||
+        std::none_of(list->members.begin(), list->members.end(), is_edited)) {
+      continue;
     }
-  }
-  NumberSet renumbered;
-  for (const IvfNodeId id : ids) {
     tree_.Change(id, [&](IvfNode& node) {
       for (IvfMember& member : node.members) {
-        Number number = member.number();
-        const auto found = list_counts.find(number);
-        if (found == list_counts.end() || found->second != 2) continue;
-        while (next.contains(number)) number = next.at(number);
-        VECTRON_CHECK(number <= IvfMember::kNumberMax);
-        member = IvfMember(number, member.is_spilled());
-        renumbered.Add(number);
-        node.has_unsaved_numbers = true;
+        if (const auto found = numbers.find(member.number()); found != numbers.end())
+          member = IvfMember(found->second, member.is_spilled());
       }
+      node.has_unsaved_numbers = true;
     });
   }
-  return renumbered;
 }
 
 // A query misses the first list if it points along the residual. So the second is a near one whose
@@ -340,7 +307,7 @@ void IvfWriter::Remove(IvfNodeId id) {
   }
 }
 
-Status IvfWriter::SplitFullNodes(const LiveNumbers& live) {
+Status IvfWriter::SplitFullNodes(const LiveMembers& live) {
   for (int split_count = 0; !full_ids_.empty();) {
     const IvfNodeId id = full_ids_.back();
     full_ids_.pop_back();
@@ -352,12 +319,12 @@ Status IvfWriter::SplitFullNodes(const LiveNumbers& live) {
 }
 
 StatusOr<std::vector<IvfWriter::Entry>> IvfWriter::ReadEntries(const IvfNode& node,
-                                                               const LiveNumbers& live,
+                                                               const LiveMembers& live,
                                                                std::vector<float>* rows) const {
   std::vector<IvfMember> members = node.members;
   std::vector<bool> found(members.size(), true);
   if (node.level == 0) {
-    std::erase_if(members, [&](IvfMember member) { return IsKnownDead(live, member.number()); });
+    std::erase_if(members, [&](IvfMember member) { return live.IsKnownDead(member.number()); });
     VECTRON_ASSIGN_OR_RETURN(found, ReadRows(space_, *source_, members, rows));
   } else {
     for (const IvfMember member : members) {
@@ -372,7 +339,7 @@ StatusOr<std::vector<IvfWriter::Entry>> IvfWriter::ReadEntries(const IvfNode& no
   return entries;
 }
 
-Status IvfWriter::Recluster(IvfNodeId id, bool may_reassign, const LiveNumbers& live) {
+Status IvfWriter::Recluster(IvfNodeId id, bool may_reassign, const LiveMembers& live) {
   const uint32_t level = tree_.node(id).level;
   VECTRON_ASSIGN_OR_RETURN(Clustering clustering, Cluster(id, {}, may_reassign, live));
   Replace(id, std::move(clustering.nodes));
@@ -382,7 +349,7 @@ Status IvfWriter::Recluster(IvfNodeId id, bool may_reassign, const LiveNumbers& 
 
 StatusOr<IvfWriter::Clustering> IvfWriter::Cluster(IvfNodeId id, std::span<const Entry> added,
                                                    bool may_reassign,
-                                                   const LiveNumbers& live) const {
+                                                   const LiveMembers& live) const {
   std::vector<float> rows;
   VECTRON_ASSIGN_OR_RETURN(std::vector<Entry> entries, ReadEntries(tree_.node(id), live, &rows));
   entries.insert(entries.end(), added.begin(), added.end());
@@ -531,19 +498,19 @@ IvfNode IvfWriter::MakeNode(IvfNodeId old, std::span<const Entry> entries,
   return node;
 }
 
-Status IvfWriter::Recenter(IvfNodeId id, const LiveNumbers& live) {
+Status IvfWriter::Recenter(IvfNodeId id, const LiveMembers& live) {
   VECTRON_RETURN_IF_ERROR(Recluster(id, /*may_reassign=*/false, live));
   return SplitFullNodes(live);
 }
 
-Status IvfWriter::Consolidate(IvfNodeId id, size_t first_chunk, const LiveNumbers& live) {
+Status IvfWriter::Consolidate(IvfNodeId id, size_t first_chunk, const LiveMembers& live) {
   const IvfNode& old = tree_.node(id);
   if (old.level > 0) {
     tree_.Change(id, [](IvfNode& node) { node.chunks[0].file = nullptr; });
     return OkStatus();
   }
   size_t live_count = 0;
-  for (const IvfMember member : old.members) live_count += !IsKnownDead(live, member.number());
+  for (const IvfMember member : old.members) live_count += !live.IsKnownDead(member.number());
   if (live_count < old.members.size() &&
       (live_count <= size_max_ / kSmallListDivisor ||
        2 * CountLostOriginals(old, live) > old.original_count + old.lost_original_count)) {
@@ -561,7 +528,7 @@ Status IvfWriter::Consolidate(IvfNodeId id, size_t first_chunk, const LiveNumber
     for (size_t r = 0; r < refs.size(); ++r) {
       for (size_t i = 0; i < old.chunks[refs[r].chunk].count; ++i) {
         const IvfMember member = old.members[refs[r].first_member + i];
-        if (IsKnownDead(live, member.number())) {
+        if (live.IsKnownDead(member.number())) {
           const uint32_t lost = refs[r].first_member + i < old.original_count ? 1 : 0;
           node.original_count -= lost;
           node.lost_original_count += lost;

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <absl/container/flat_hash_map.h>
+#include <absl/functional/function_ref.h>
 
 #include <cstddef>
 #include <memory>
@@ -9,7 +9,7 @@
 
 #include "base/error.h"
 #include "base/runtime.h"
-#include "index/common/live_numbers.h"
+#include "index/ivf/ivf_edits.h"
 #include "index/ivf/ivf_tree.h"
 
 namespace vectron::index {
@@ -30,26 +30,21 @@ class IvfWriter {
     const float* values;
   };
 
-  // A member whose vector `source` lacks is dropped.
+  // `source` has the vectors by member. A member whose vector it lacks is dropped.
   IvfWriter(IvfTree tree, std::shared_ptr<const VectorSource> source, Runtime* runtime);
 
   IvfTree& tree() { return tree_; }
   const IvfTree& tree() const { return tree_; }
 
-  // In these methods, `live` may be out of date. Only the numbers that it knows as dead are
-  // dropped. Insert takes about twice the memory of `vectors`.
-  Status Insert(std::span<const Vector> vectors, const LiveNumbers& live);
-  // Gives members new numbers in place. `next` maps a number to the one that replaces it, which may
-  // be replaced in turn. If these are few, it looks only in the lists near their `vectors`. A
-  // vector that it does not find in two lists is left alone. Returns the new numbers that are now
-  // members.
-  NumberSet Renumber(const absl::flat_hash_map<Number, Number>& next,
-                     std::span<const Vector> vectors);
+  // Takes about twice the memory of `vectors`.
+  Status Insert(std::span<const Vector> vectors, const LiveMembers& live);
+  // Replaces the members of `edits` by their numbers. Looks through all lists, but only in memory.
+  void Renumber(const IvfEdits& edits);
   // Replaces the chunks of a node from `first_chunk` on by one, without their dead members. If that
   // leaves few members, or few of those that made the centroid, clusters the rest again.
-  Status Consolidate(IvfNodeId id, size_t first_chunk, const LiveNumbers& live);
+  Status Consolidate(IvfNodeId id, size_t first_chunk, const LiveMembers& live);
   // Clusters the live members of a node again, so that no other is part of a centroid.
-  Status Recenter(IvfNodeId id, const LiveNumbers& live);
+  Status Recenter(IvfNodeId id, const LiveMembers& live);
 
  private:
   struct Entry {
@@ -70,12 +65,10 @@ class IvfWriter {
 
   // Calls `run` for each index below `count`, on up to one thread per `count_per_thread` of them.
   void InParallel(size_t count, size_t count_per_thread, absl::FunctionRef<void(size_t)> run) const;
-  Status InsertBatch(std::span<const Vector> vectors, const LiveNumbers& live);
+  Status InsertBatch(std::span<const Vector> vectors, const LiveMembers& live);
   // Adds entries to lists, and returns the clusterings of those that have overflowed.
   StatusOr<std::vector<Clustering>> Place(std::vector<Placement> placements, bool may_reassign,
-                                          const LiveNumbers& live);
-  std::vector<IvfNodeId> ListsToRenumber(const absl::flat_hash_map<Number, Number>& next,
-                                         std::span<const Vector> vectors) const;
+                                          const LiveMembers& live);
 
   // Returns the row that stands for a node in its group.
   std::vector<float> RowOf(IvfNodeId id) const;
@@ -93,14 +86,14 @@ class IvfWriter {
   // Removes a node from its group, and the group if that leaves it empty.
   void Remove(IvfNodeId id);
 
-  Status SplitFullNodes(const LiveNumbers& live);
+  Status SplitFullNodes(const LiveMembers& live);
   // Replaces a node by as many as its live members need, which may be none.
-  Status Recluster(IvfNodeId id, bool may_reassign, const LiveNumbers& live);
+  Status Recluster(IvfNodeId id, bool may_reassign, const LiveMembers& live);
   // Clusters the live members of a node and `added` by hierarchical two-means.
   StatusOr<Clustering> Cluster(IvfNodeId id, std::span<const Entry> added, bool may_reassign,
-                               const LiveNumbers& live) const;
+                               const LiveMembers& live) const;
   void Replace(IvfNodeId id, std::vector<IvfNode> nodes);
-  StatusOr<std::vector<Entry>> ReadEntries(const IvfNode& node, const LiveNumbers& live,
+  StatusOr<std::vector<Entry>> ReadEntries(const IvfNode& node, const LiveMembers& live,
                                            std::vector<float>* rows) const;
   // Reorders `entries` into two clusters, and returns the size of the first.
   size_t Bisect(std::span<Entry> entries) const;
@@ -120,11 +113,7 @@ class IvfWriter {
   std::vector<IvfNodeId> full_ids_;  // Nodes that may have to split.
 };
 
-inline bool IsKnownDead(const LiveNumbers& live, Number number) {
-  return number < live.end() && !live.Contains(number);
-}
-
 // Counts the original members of a node that have been removed, or are dead.
-size_t CountLostOriginals(const IvfNode& node, const LiveNumbers& live);
+size_t CountLostOriginals(const IvfNode& node, const LiveMembers& live);
 
 }  // namespace vectron::index

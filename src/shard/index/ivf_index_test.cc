@@ -1,7 +1,9 @@
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <set>
 
+#include "base/testing/eventually.h"
 #include "shard/maintenance/compaction.h"
 #include "shard/read/shard_reader.h"
 #include "shard/testing/shard_fixture.h"
@@ -27,6 +29,14 @@ class IvfIndexTest : public ShardFixture {
     ASSERT_TRUE(Upsert(points).ok());
   }
 
+  SetPayload RandomEdit(size_t count) {
+    SetPayload edit{.payload = fmt::format(R"({{"round": {}}})", last().value())};
+    for (const auto& [id, point] : model_.points()) {
+      if (random_.Below(model_.points().size()) < count) edit.ids.push_back(id);
+    }
+    return edit;
+  }
+
   // A search this wide finds every point that the lists have.
   static SearchQuery Everything() {
     SearchQuery query{.vector = std::vector<float>(8), .k = 4'000};
@@ -50,6 +60,7 @@ TEST_F(IvfIndexTest, HasEveryPointAfterCrashesAtAnyStage) {
   PutRandom(1'000);
   for (int round = 0; round < 20; ++round) {
     PutRandom(1 + random_.Below(600));
+    for (int i = 0; i < 3; ++i) ASSERT_TRUE(Write(RandomEdit(1 + random_.Below(60))).ok());
     DeletePoints deleted;
     for (int i = 0; i < 200; ++i) deleted.ids.emplace_back(random_.Below(3'000));
     ASSERT_TRUE(Write(deleted).ok());
@@ -66,6 +77,24 @@ TEST_F(IvfIndexTest, HasEveryPointAfterCrashesAtAnyStage) {
   EXPECT_FALSE(FilesIn(StateDir(), ".ivf").empty());
 }
 
+TEST_F(IvfIndexTest, ListsThatSplitDuringAnEditKeepItsPoints) {
+  PutRandom(1'000);
+  ASSERT_TRUE(Eventually([&] { return shard_->Stats().unindexed_vector_count == 0; }));
+  // These overflow the queue, so the lists split before the index has heard of the edit. Their
+  // points are then deleted, to keep the search small.
+  UpsertPoints added;
+  DeletePoints deleted;
+  for (uint64_t id = 10'000; id < 15'000; ++id) {
+    std::vector<float> vector(8);
+    for (float& x : vector) x = static_cast<float>(random_.Uniform());
+    added.points.push_back({PointId(id), {{"", vector}}});
+    deleted.ids.emplace_back(id);
+  }
+  for (const auto& result : WriteInOneBatch({added, RandomEdit(1'000)})) ASSERT_TRUE(result.ok());
+  ASSERT_TRUE(Write(deleted).ok());
+  ExpectListsHaveAllPoints();
+}
+
 TEST_F(IvfIndexTest, AViewKeepsItsHitsWhileListsChange) {
   PutRandom(2'000);
   const LogIndex index = shard_->AppliedIndex();
@@ -80,7 +109,10 @@ TEST_F(IvfIndexTest, AViewKeepsItsHitsWhileListsChange) {
     return found;
   };
   const auto before = search();
-  for (int i = 0; i < 10; ++i) PutRandom(1'000);
+  for (int i = 0; i < 10; ++i) {
+    ASSERT_TRUE(Write(RandomEdit(100)).ok());
+    PutRandom(1'000);
+  }
   EXPECT_EQ(search(), before);
 }
 

@@ -1,12 +1,15 @@
 #pragma once
 
+#include <memory>
 #include <string>
 #include <string_view>
 #include <utility>
 
+#include "base/mutex.h"
 #include "index/index.h"
 #include "shard/index/index_directory.h"
 #include "shard/shard_options.h"
+#include "storage/database.h"
 #include "storage/file.h"
 
 namespace vectron::shard {
@@ -34,9 +37,23 @@ struct ShardContext final : index::IndexContext {
     return file;
   }
 
+  // The snapshot of the newest read view, or null. Every current index has received its writes.
+  std::shared_ptr<const storage::Snapshot> published_snapshot() const {
+    MutexLock lock(mutex_);
+    return published_snapshot_.lock();
+  }
+  void set_published_snapshot(const std::shared_ptr<const storage::Snapshot>& snapshot) {
+    MutexLock lock(mutex_);
+    published_snapshot_ = snapshot;
+  }
+
   const ShardOptions options;
   const ShardEnvironment environment;
   IndexDirectory directory;
+
+ private:
+  mutable Mutex mutex_;
+  std::weak_ptr<const storage::Snapshot> published_snapshot_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace vectron::shard

@@ -1,5 +1,7 @@
 #include "shard/index/stored_vectors.h"
 
+#include <algorithm>
+
 #include "index/common/components.h"
 #include "shard/store/point_numbers.h"
 #include "shard/store/record.h"
@@ -32,12 +34,25 @@ Status StoredVectors::ForEach(absl::FunctionRef<void(std::span<const float>)> vi
   return it->status();
 }
 
+StatusOr<std::vector<std::string>> StoredVectors::KeysOf(std::span<const Number> numbers) const {
+  VECTRON_ASSIGN_OR_RETURN(std::vector<std::string> keys,
+                           NumberReader(store_.get(), snapshot_, end_).KeysOf(numbers));
+  if (context_ == nullptr || std::find(keys.begin(), keys.end(), "") == keys.end()) return keys;
+  // A write batch reaches the store before it reaches the indexes.
+  const std::shared_ptr<const storage::Snapshot> published = context_->published_snapshot();
+  NumberReader earlier(store_.get(), published.get());
+  for (size_t i = 0; i < keys.size(); ++i) {
+    if (!keys[i].empty()) continue;
+    VECTRON_ASSIGN_OR_RETURN(keys[i], earlier.KeyOf(numbers[i]));
+  }
+  return keys;
+}
+
 Status StoredVectors::Read(std::span<Request> requests) const {
   std::vector<Number> numbers;
   numbers.reserve(requests.size());
   for (const Request& request : requests) numbers.push_back(request.label);
-  VECTRON_ASSIGN_OR_RETURN(std::vector<std::string> keys,
-                           NumberReader(store_.get(), snapshot_, end_).KeysOf(numbers));
+  VECTRON_ASSIGN_OR_RETURN(std::vector<std::string> keys, KeysOf(numbers));
   // The empty key of a dead number matches no vector.
   for (std::string& key : keys) key = VectorKey(field_number_, key);
   const std::vector<std::string_view> views(keys.begin(), keys.end());

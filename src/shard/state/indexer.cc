@@ -49,8 +49,9 @@ Status ReadStep(ShardState& state, const ReadView& view, std::vector<IndexPtr>* 
     return !IsValidDefinition(index->definition(), view.schema());
   });
   VECTRON_RETURN_IF_ERROR(state.indexes.ForEach(indexes, [&](Index& index) {
-    return index.Load(
-        std::make_shared<StoredVectors>(view.store, index.definition().field_number()), *view.live);
+    return index.Load(std::make_shared<StoredVectors>(view.store, index.definition().field_number(),
+                                                      &state.indexes.context()),
+                      *view.live);
   }));
   Number begin = view.live->end();
   for (const IndexPtr& index : *indexes) begin = std::min(begin, index->cursor.load());

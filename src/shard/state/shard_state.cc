@@ -191,8 +191,9 @@ void ShardState::StartEmptyIndexes(const std::shared_ptr<const Store>& store,
       continue;
     }
     index.cursor = live.end();
-    if (index.Load(std::make_shared<StoredVectors>(store, index.definition().field_number()), live)
-            .ok()) {
+    const auto vectors = std::make_shared<StoredVectors>(store, index.definition().field_number(),
+                                                         &indexes.context());
+    if (index.Load(vectors, live).ok()) {
       index.cursor = live.end();
       index.DropDead(live);
       index.is_current = true;
@@ -219,6 +220,7 @@ void ShardState::Publish(std::shared_ptr<const Store> store, const StoreState& s
     if (member.role == IndexSet::Role::kServing)
       next->fields[member.index->definition().field_number()] = &next->indexes.back();
   }
+  indexes.context().set_published_snapshot(next->snapshot);
   ReadViewPtr previous = next;  // Destroyed after the lock is released.
   MutexLock lock(mutex_);
   view_.swap(previous);
