@@ -20,12 +20,14 @@ constexpr std::chrono::seconds kInterval{1};
 // Counting open files and free heap blocks is too slow to do in every run.
 constexpr uint64_t kRunsPerMetricsUpdate = 5;
 // TrimHeap returns free heap memory to the kernel with malloc_trim. For fewer free bytes than this,
-// the system calls are not worthwhile.
+// the system calls are not worthwhile, unless they are this fraction of the memory limit. Until
+// then, the caches cannot use that memory.
 constexpr size_t kTrimBytesMin = 64 << 20;
-// Trim again only after the free heap size or the resident size has grown by this much. Both must
-// be checked, because glibc counts trimmed pages as free heap. When such pages are reused and freed
-// again, the resident size grows but the free heap size ends up unchanged.
-constexpr size_t kGrowthBytesMin = 16 << 20;
+constexpr uint64_t kTrimLimitDivisor = 64;
+// Trim again only after the free heap size or the resident size has grown by this fraction of that
+// minimum. Both must be checked, because glibc counts trimmed pages as free heap. When such pages
+// are reused and freed again, the resident size grows but the free heap size ends up unchanged.
+constexpr size_t kGrowthDivisor = 4;
 
 prometheus::Gauge& AddGauge(MetricsRegistry* metrics, const std::string& name,
                             const std::string& help) {
@@ -65,8 +67,9 @@ Housekeeper::Housekeeper(Runtime* runtime, MemoryGovernor* memory, MetricsRegist
       memory_(*memory),
       used_bytes_(
           AddGauge(metrics, "vectron_memory_used_bytes", "Memory that counts against the limit")),
-      cached_bytes_(AddGauge(metrics, "vectron_memory_cached_bytes",
-                             "Memory for cached vectors, which is given back when needed")),
+      cached_bytes_(
+          AddGauge(metrics, "vectron_memory_cached_bytes",
+                   "Memory for cached vectors and IVF lists, which is given back when needed")),
       pressure_(AddGauge(metrics, "vectron_memory_pressure",
                          "0: normal; 1: writes that add data are rejected; 2: critical")),
       resident_bytes_(AddGauge(metrics, "vectron_process_resident_memory_bytes",
@@ -121,9 +124,12 @@ void Housekeeper::TrimHeap() {
   const double resident = resident_bytes_.Value();
   baseline_free_bytes_ = std::min(baseline_free_bytes_, free_bytes);
   baseline_resident_bytes_ = std::min(baseline_resident_bytes_, resident);
-  if (free_bytes < kTrimBytesMin) return;
-  const bool has_grown = free_bytes >= baseline_free_bytes_ + kGrowthBytesMin ||
-                         resident >= baseline_resident_bytes_ + kGrowthBytesMin;
+  size_t free_bytes_min = kTrimBytesMin;
+  memory_.ClampToFraction(&free_bytes_min, kTrimLimitDivisor);
+  if (free_bytes < free_bytes_min) return;
+  const size_t growth_bytes = free_bytes_min / kGrowthDivisor;
+  const bool has_grown = free_bytes >= baseline_free_bytes_ + growth_bytes ||
+                         resident >= baseline_resident_bytes_ + static_cast<double>(growth_bytes);
   if (!has_grown) return;
   ReleaseFreeHeap();
   baseline_free_bytes_ = free_bytes;

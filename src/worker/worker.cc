@@ -397,7 +397,7 @@ void WorkerImpl::MaintainShards() {
   compactor_.Tick();
   hashes_.Tick();
   metrics_.Update({table_, *lifecycle_, executor_, *admission_, scrubber_, *environment_.host,
-                   *resources_, *pages_});
+                   *resources_, *pages_, memory_});
 }
 
 void WorkerImpl::Shutdown(Deadline deadline, ShardLifecycle::StopMode mode) {

@@ -1,5 +1,8 @@
 #include "worker/worker_metrics.h"
 
+#include <malloc.h>
+
+#include <algorithm>
 #include <string>
 
 namespace vectron::worker {
@@ -98,14 +101,38 @@ void WorkerMetrics::Update(const Sources& sources) {
   SetGauge("vectron_index_cache_bytes",
            "Memory used by the cache of ids and of payload, text and sparse indexes, in bytes",
            static_cast<double>(sources.pages.memory_bytes()));
-  UpdateShards(sources);
   UpdateScrub(sources.scrubber);
-  UpdateStorage(sources.resources);
+  const double shard_bytes = UpdateShards(sources);
+  UpdateOtherMemory(sources.memory, shard_bytes + UpdateStorage(sources.resources));
 }
 
-void WorkerMetrics::UpdateShards(const Sources& sources) {
+void WorkerMetrics::UpdateOtherMemory(const MemoryGovernor& memory, double accounted_bytes) {
+#if defined(__GLIBC__)
+  // Counting the free blocks of the heap delays allocations.
+  constexpr uint64_t kUpdatesPerCount = 5;
+  if (update_count_++ % kUpdatesPerCount == 0) {
+    const struct mallinfo2 heap = mallinfo2();
+    const auto allocated_bytes = static_cast<double>(heap.uordblks + heap.hblkhd);
+    // The free blocks include the pages that have been returned to the kernel.
+    free_heap_bytes_ = std::clamp(static_cast<double>(AnonymousMemoryBytes()) - allocated_bytes,
+                                  0.0, static_cast<double>(heap.fordblks));
+  }
+#endif
+  const double rest = std::max(0.0, static_cast<double>(memory.UsedBytes()) - accounted_bytes);
+  const double free_heap = std::min(rest, free_heap_bytes_);
+  SetGauge("vectron_memory_free_heap_bytes",
+           "Estimated memory that has been freed, but that the allocator still holds, in bytes",
+           free_heap);
+  SetGauge("vectron_memory_other_bytes",
+           "Memory in use besides indexes, RocksDB and the free heap, such as that of requests, "
+           "the Raft log and threads, in bytes",
+           rest - free_heap);
+}
+
+double WorkerMetrics::UpdateShards(const Sources& sources) {
   double serving = 0, indexing_payloads = 0, leading = 0, apply_lag = 0, log_entries = 0;
-  double points = 0, indexed = 0, unindexed = 0, index_bytes = 0, unloaded = 0;
+  double points = 0, indexed = 0, unindexed = 0, unloaded = 0;
+  auto index_bytes = static_cast<double>(sources.pages.memory_bytes());
   double disk = 0, blob = 0, garbage = 0, memtable = 0, compaction = 0, table_readers = 0;
   for (const HostedShardPtr& hosted : sources.table.All()) {
     ++serving;
@@ -148,7 +175,7 @@ void WorkerMetrics::UpdateShards(const Sources& sources) {
            unindexed);
   SetGauge("vectron_index_bytes",
            "Memory used by the indexes of loaded shards, including vectron_index_cache_bytes",
-           index_bytes + static_cast<double>(sources.pages.memory_bytes()));
+           index_bytes);
   SetGauge("vectron_store_disk_bytes", "Size of the shards' RocksDB files, in bytes", disk);
   SetGauge("vectron_store_blob_bytes", "Size of the shards' RocksDB blob files, in bytes", blob);
   SetGauge("vectron_store_blob_garbage_bytes", "Obsolete data in RocksDB blob files, in bytes",
@@ -158,6 +185,7 @@ void WorkerMetrics::UpdateShards(const Sources& sources) {
            "Memory used by open RocksDB files outside the block cache, in bytes", table_readers);
   SetGauge("vectron_store_compaction_pending_bytes",
            "Estimated bytes that pending RocksDB compactions must rewrite", compaction);
+  return index_bytes + table_readers;
 }
 
 void WorkerMetrics::UpdateScrub(const Scrubber& scrubber) {
@@ -174,7 +202,7 @@ void WorkerMetrics::UpdateScrub(const Scrubber& scrubber) {
            static_cast<double>(stats.oldest_pass_age.count()));
 }
 
-void WorkerMetrics::UpdateStorage(const storage::SharedResources& resources) {
+double WorkerMetrics::UpdateStorage(const storage::SharedResources& resources) {
   const storage::SharedResources::Stats stats = resources.GetStats();
   RaiseCounterTo("vectron_store_flush_written_bytes_total", "Bytes written by RocksDB flushes",
                  static_cast<double>(stats.flush_written_bytes));
@@ -190,6 +218,7 @@ void WorkerMetrics::UpdateStorage(const storage::SharedResources& resources) {
            static_cast<double>(stats.block_cache_bytes));
   SetGauge("vectron_store_write_buffer_bytes", "Memory used by all RocksDB write buffers, in bytes",
            static_cast<double>(stats.write_buffer_bytes));
+  return static_cast<double>(stats.block_cache_bytes + stats.write_buffer_bytes);
 }
 
 }  // namespace vectron::worker

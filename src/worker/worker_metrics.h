@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/fair_executor.h"
+#include "base/memory_governor.h"
 #include "base/metrics.h"
 #include "consensus/host.h"
 #include "storage/shared_resources.h"
@@ -48,6 +49,7 @@ class WorkerMetrics {
     const consensus::Host& host;
     const storage::SharedResources& resources;
     const shard::PageCache& pages;
+    const MemoryGovernor& memory;
   };
   // Refreshes the metrics from `sources`. Call about once a second, from one thread.
   void Update(const Sources& sources);
@@ -56,9 +58,12 @@ class WorkerMetrics {
   static constexpr size_t kReasonCount = static_cast<size_t>(Reason::kInternal) + 1;
 
   prometheus::Counter& CounterOf(Operation operation, Reason reason);
-  void UpdateShards(const Sources& sources);
   void UpdateScrub(const Scrubber& scrubber);
-  void UpdateStorage(const storage::SharedResources& resources);
+  // These two return the memory that their metrics account for, in bytes.
+  double UpdateShards(const Sources& sources);
+  double UpdateStorage(const storage::SharedResources& resources);
+  // Reports the rest of the memory in use.
+  void UpdateOtherMemory(const MemoryGovernor& memory, double accounted_bytes);
   // Sets the gauge `name`, registering it on first use.
   void SetGauge(const char* name, const char* help, double value);
   // Like SetGauge, but raises a counter to `value`, a total that is maintained elsewhere.
@@ -70,6 +75,8 @@ class WorkerMetrics {
   std::array<std::array<std::atomic<prometheus::Counter*>, kReasonCount>, kOperationCount>
       counters_{};
   std::array<prometheus::Histogram*, kOperationCount> latencies_{};
+  uint64_t update_count_ = 0;
+  double free_heap_bytes_ = 0;  // An upper bound.
 };
 
 }  // namespace vectron::worker

@@ -44,10 +44,15 @@ void PageCache::Insert(const Key& key, PagePtr page) {
   Partition& partition = PartitionOf(key);
   MutexLock lock(partition.mutex);
   Erase(partition, key);
-  const bool may_grow = budget_ == nullptr || budget_->HasRoom(*this);
-  const size_t bytes_max = may_grow ? partition_bytes_max_ : partition.bytes;
-  if (bytes > bytes_max) return;
-  while (partition.bytes + bytes > bytes_max) Evict(partition);
+  if (bytes > partition_bytes_max_) return;
+  // Without room, one page takes the place of one other. Evicting until the new one fits would free
+  // a little too much each time. The allocator keeps that memory, so it counts as used, there is
+  // still no room, and the cache dwindles.
+  if (budget_ != nullptr && !budget_->HasRoom(*this)) {
+    if (partition.queue.empty()) return;
+    Evict(partition);
+  }
+  while (partition.bytes + bytes > partition_bytes_max_) Evict(partition);
   partition.bytes += bytes;
   if (budget_ != nullptr) budget_->OnCached(bytes);
   partition.entries[key] = {std::move(page), partition.queue.insert(partition.queue.end(), key)};

@@ -279,6 +279,24 @@ TEST_F(PostingsTest, EveryChangedByteOfAFileIsDetected) {
   }
 }
 
+TEST(PageCacheTest, KeepsItsSizeWhileTheBudgetHasNoRoom) {
+  constexpr size_t kCapacityBytes = 4 << 20;
+  CacheBudget budget(/*margin_bytes=*/kCapacityBytes);
+  PageCache cache(SIZE_MAX, &budget);
+  Random random(1);
+  const auto insert = [&](uint64_t number) {
+    cache.Insert({0, number}, std::make_shared<const std::string>(random.Below(8'000), 'x'));
+  };
+  budget.Resize([] { return kCapacityBytes; });
+  uint64_t number = 0;
+  while (budget.HasRoom(cache)) insert(number++);
+  // What the cache frees stays with the allocator, so the budget does not offer it again.
+  budget.Resize([] { return kCapacityBytes / 8; });
+  for (int i = 0; i < 5'000; ++i) insert(number++);
+  EXPECT_NE(cache.Find({0, number - 1}), nullptr);
+  EXPECT_NEAR(static_cast<double>(cache.memory_bytes()), kCapacityBytes, kCapacityBytes / 10.0);
+}
+
 TEST(PageCacheTest, KeepsUsedPagesWhileOthersPassThrough) {
   constexpr size_t kBytesMax = 64 << 10;
   PageCache cache(kBytesMax);
