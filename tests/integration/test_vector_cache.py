@@ -99,6 +99,14 @@ def test_cache_fills_after_a_restart_and_is_not_counted_as_used(make_server, grp
     assert check_searches(server, rows, 5) == 0
     wait_until(lambda: 0 < server.metric("vectron_index_bytes") < rows.nbytes / 2, "the index size")
 
+    def unaccounted_bytes():
+        parts = ["index", "store_block_cache", "store_write_buffer", "store_table_reader"]
+        parts += ["memory_free_heap", "memory_other"]
+        accounted = sum(server.metric(f"vectron_{part}_bytes") for part in parts)
+        return server.metric("vectron_memory_used_bytes") - accounted
+
+    wait_until(lambda: abs(unaccounted_bytes()) < 1 << 20, "parts that add up")
+
 
 def test_results_are_exact_while_vectors_are_evicted_and_read_again(make_server, grpc_api):
     rows = make_rows(500, 64, seed=1)
