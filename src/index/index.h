@@ -23,6 +23,7 @@
 #include "index/common/page_cache.h"
 #include "index/common/search_options.h"
 #include "index/common/vector_source.h"
+#include "model/cluster_version.h"
 #include "model/data_ops.h"
 #include "model/payload/predicate.h"
 #include "vectron/internal/shard_index.pb.h"
@@ -43,6 +44,10 @@ class IndexContext {
   // DISK_FULL if the disk has less than `expected_bytes` free. Thread-safe.
   virtual StatusOr<IndexFilePtr> NewFile(std::string_view suffix, uint64_t expected_bytes) = 0;
   CacheBudget* caches() const { return memory != nullptr ? &memory->caches() : nullptr; }
+  // Returns whether files may use `feature`. Otherwise an earlier release may have to read them.
+  bool MayWrite(const Feature& feature) const {
+    return cluster_version == nullptr || IsEnabled(feature, *cluster_version);
+  }
 
   Runtime* runtime = nullptr;
   MemoryGovernor* memory = nullptr;  // Null means unlimited.
@@ -50,6 +55,7 @@ class IndexContext {
   // that nothing else needs, and may be null.
   std::shared_ptr<PageCache> pages;
   std::shared_ptr<PageCache> elastic_pages;
+  std::shared_ptr<const std::atomic<ClusterVersion>> cluster_version;  // Null means the newest.
   CheckpointPolicy::Options checkpoints;
   uint64_t checkpoint_bytes_per_second_max = 0;  // 0 means unlimited.
   std::atomic<double> collection_share{1};       // The shard's share of the hash space.

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -16,6 +17,7 @@
 #include "base/scheduler.h"
 #include "index/common/effort.h"
 #include "index/common/page_cache.h"
+#include "model/cluster_version.h"
 #include "shard/store/shard_descriptor.h"
 #include "storage/shared_resources.h"
 
@@ -100,6 +102,7 @@ struct ShardEnvironment {
   // See index::IndexContext. The first is required.
   std::shared_ptr<PageCache> pages = nullptr;
   std::shared_ptr<PageCache> elastic_pages = nullptr;
+  std::shared_ptr<const std::atomic<ClusterVersion>> cluster_version = nullptr;
 };
 
 }  // namespace vectron::shard

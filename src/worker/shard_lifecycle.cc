@@ -151,7 +151,7 @@ Status ShardLifecycle::CheckNoStrayFiles() const {
 }
 
 void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
-  cluster_version_ = map.cluster_version;
+  *cluster_version_ = map.cluster_version;
   for (const auto& [name, collection] : map.collections) {
     auto config = std::make_shared<const CollectionConfig>(collection.config);
     const auto indexes = std::make_shared<const shard::DeclaredIndexes>(
@@ -367,6 +367,13 @@ Status ShardLifecycle::CheckLocalState(const ReplicaKey& key, const DesiredState
       fmt::format("{} is a member of its group, but this node has no data for it", NameOf(key)));
 }
 
+StatusOr<std::shared_ptr<shard::Shard>> ShardLifecycle::OpenShard(
+    const shard::ShardOptions& options) const {
+  shard::ShardEnvironment environment = environment_.shard;
+  environment.cluster_version = cluster_version_;
+  return shard::Shard::Open(options, environment);
+}
+
 StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
                                                       const DesiredState& desired) {
   const bool is_initial_member = desired.info.epoch.conf_version == 1;
@@ -396,8 +403,7 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
   if (!options.must_exist) {
     VECTRON_RETURN_IF_ERROR(Annotate(environment_.check_disk_space(), "cannot create a new shard"));
   }
-  VECTRON_ASSIGN_OR_RETURN(std::shared_ptr<shard::Shard> shard,
-                           shard::Shard::Open(options, environment_.shard));
+  VECTRON_ASSIGN_OR_RETURN(std::shared_ptr<shard::Shard> shard, OpenShard(options));
   consensus::GroupOptions group;
   group.group = GroupOf(key.shard);
   group.self = key.replica;
@@ -683,8 +689,7 @@ Status ShardLifecycle::ApplyRestOfLog(const ReplicaKey& key) const {
   options.dir = directories_.PathOf(key);
   options.is_joining = options.must_exist = true;
   options.truncated_index = host.TruncatedIndex(id);
-  VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<shard::Shard> shard,
-                           shard::Shard::Open(options, environment_.shard));
+  VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<shard::Shard> shard, OpenShard(options));
   consensus::GroupOptions group;
   group.group = id;
   group.self = kUnusedReplicaId;

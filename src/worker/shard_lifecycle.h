@@ -83,7 +83,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   // Returns the version of the last map applied, or 0.
   uint64_t map_version() const;
   // Returns the version in the last map, which the cluster may have passed.
-  ClusterVersion cluster_version() const { return cluster_version_; }
+  ClusterVersion cluster_version() const { return *cluster_version_; }
 
   // Opens the existing replicas using the map cached before a restart. Has no effect after the
   // first Apply. The map may be stale, so nothing is created or destroyed. Reopening a replica that
@@ -240,11 +240,13 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   // Returns true if a request still holds a shard that was removed from the table.
   bool IsInUse(const ReplicaKey& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void ConvertToRecoveredReplica(const ReplicaKey& key, ReplicaId recovered_id);
+  StatusOr<std::shared_ptr<shard::Shard>> OpenShard(const shard::ShardOptions& options) const;
 
   const Options options_;
   const Environment environment_;
   const ReplicaDirectories directories_;
-  std::atomic<ClusterVersion> cluster_version_{kClusterVersionMin};
+  const std::shared_ptr<std::atomic<ClusterVersion>> cluster_version_ =
+      std::make_shared<std::atomic<ClusterVersion>>(kClusterVersionMin);
   mutable Mutex mutex_;
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   cluster::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);  // Null until the first Apply.

@@ -90,6 +90,13 @@ class Table:
             self.call(node, "/points/delete?wait=true", points=[id])
             del self.points[id]
 
+    def recolor(self, node, color):
+        """Edits the payloads of a quarter of the points."""
+        ids = list(self.points)[::4]
+        self.call(node, "/points/payload?wait=true", points=ids, payload={"color": color})
+        for id in ids:
+            self.points[id]["payload"]["color"] = color
+
     def check_point(self, node, id, earlier_number):
         """The point is found by its present `number`, and no longer by the one before."""
         point = self.points.get(id)

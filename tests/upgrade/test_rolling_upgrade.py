@@ -5,13 +5,14 @@ binary under test plays both releases, and is held at the previous cluster versi
 """
 
 import contextlib
+import itertools
 import os
 import pathlib
 import re
 
 import grpc
 import pytest
-from application import VECTORS, Application, Load, Table
+from application import COLORS, VECTORS, Application, Load, Table
 from fake_provider import FakeProvider, embedding
 
 from vectron_tools import local_cluster, vectron_process
@@ -24,6 +25,7 @@ API_KEY = "the-key-of-the-operator"
 ENVIRONMENT = {"VECTRON_API_KEY": API_KEY} | vectron_process.SMALL_THRESHOLDS
 EXIT_BAD_DATA = 4
 EXIT_REJECTED = 5
+IVF_EDITS = "coverage mark: ivf_member_renumbered"  # The old release cannot read the result.
 
 DERIVED = {"model": "m", "source": "body", "distance": "Euclid"}
 AUTO = {"quantization_config": "Auto"}
@@ -51,6 +53,7 @@ class Upgrade:
         self.cluster, self.old_binary, self.new_binary = cluster, old_binary, new_binary
         self.application = Application(cluster.nodes[0])
         cluster.wait_healthy()
+        self._colors = itertools.cycle(COLORS)
         self.load = Load(cluster.nodes, self.application)
 
     def restart(self, node, release, stop=vectron_process.Server.stop):
@@ -63,6 +66,7 @@ class Upgrade:
             self.cluster.wait_healthy(timeout_s=180)
         self.load.wait_for_progress()
         with self.load.paused():
+            self.application.articles.recolor(node, next(self._colors))
             self.application.check(node)
 
     def install(self, node, release):
@@ -174,7 +178,7 @@ def test_rolling_upgrade_under_load(upgrade, grpc_api, tmp_path):
     upgrade.restart(first, "new")
     check_new_features_are_refused(first, grpc_api)  # The placement leader runs the old release.
     upgrade.restart(second, "new", stop=local_cluster.Node.kill9)
-    assert upgrade.version() == OLD_VERSION
+    assert upgrade.version() == OLD_VERSION and IVF_EDITS not in first.log()
     upgrade.restart(third, "new")
     newest = first.metric("vectron_cluster_version_max")
     assert upgrade.version() == newest > OLD_VERSION
@@ -205,6 +209,7 @@ def test_rolling_upgrade_under_load(upgrade, grpc_api, tmp_path):
             assert joiner.wait_exit() == EXIT_REJECTED and refusal in joiner.log(), joiner.log()
 
     upgrade.load.stop()
+    first.wait_for_log(IVF_EDITS)
     cluster.check_replicas()  # vectron admin verify
     second.call("POST", "/backups/before/verify?wait=true", {})
     second.call("POST", "/backups/before/restore?wait=true", {"replace": True})

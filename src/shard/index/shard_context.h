@@ -25,6 +25,7 @@ struct ShardContext final : index::IndexContext {
     memory = environment.memory;
     pages = environment.pages;
     elastic_pages = environment.elastic_pages;
+    cluster_version = environment.cluster_version;
     checkpoints = {options.checkpoint_interval, options.checkpoint_changed_fraction,
                    options.checkpoint_changed_min, options.checkpoint_wait_max};
     checkpoint_bytes_per_second_max = options.checkpoint_bytes_per_second_max;
