@@ -1,19 +1,23 @@
 """The contents of the fixtures that freeze the stored formats, and the program that writes one.
 
-    PYTHONPATH=python build/venv/bin/python tests/upgrade/release_fixture.py build/release/vectron
+    PYTHONPATH=python:tests/fakes build/venv/bin/python tests/upgrade/release_fixture.py BINARY
 
 A fixture is an archive of a data directory whose server was killed. It holds checkpointed shards,
-a backup of them, and later changes that exist only in the Raft log. The tests compare it with the
-functions below, so keep what those return for the releases that already have a fixture.
+a backup of them, and later changes that exist only in the Raft log. Since 2.1.0, the archive also
+has an encrypted backup, and the directory of a standby that lacks those changes. The tests compare
+it with the functions below, so keep what those return for the releases that already have a fixture.
 """
 
-import io
+import contextlib
+import hashlib
 import math
 import pathlib
 import sys
 import tarfile
 import tempfile
 import uuid
+
+from fake_provider import FakeProvider
 
 from vectron_tools import vectron_process
 from vectron_tools.polling import wait_until
@@ -34,6 +38,8 @@ PRODUCT_COUNT = 300
 ARTICLE_COUNT = 1500
 # A century, so that no point expires, but each needs the time of its last write.
 NOTE_TTL_SECONDS = 100 * 365 * 86400
+PASSAGE_COUNT = 200
+BACKUP_KEY = "0123456789abcdef" * 4
 
 
 def product_id(number):
@@ -104,6 +110,43 @@ def articles(with_changes):
     return list(map(article, sorted(numbers ^ {3, ARTICLE_COUNT} if with_changes else numbers)))
 
 
+def passage(number):
+    """Returns a vector that is long enough for narrow codes. Since 2.1.0, like what follows."""
+    return [(byte % 16 - 7.5) / 8 for byte in hashlib.shake_128(b"%d" % number).digest(768)]
+
+
+def questions(with_changes):
+    """Returns the payloads of the collection with derived vectors, by id."""
+    texts = {0: "Why C++", 1: "Why C", 2: "Why Rust", 3: "Why Go"}
+    if with_changes:
+        texts |= {2: "Why not Rust", 4: "Why Zig"}
+        del texts[3]
+    return {id: {"text": text, "files": [{"name": f"read_file{id}"}]} for id, text in texts.items()}
+
+
+def upsert_questions(ids, with_changes):
+    return {"points": [{"id": id, "payload": questions(with_changes)[id]} for id in ids]}
+
+
+def flags(root, provider):
+    """Returns the flags of a server for the fixture in `root`, and writes its key file."""
+    (root / "backup.key").write_text(BACKUP_KEY)
+    return [
+        f"--backup-target=default={root}/data/backups",
+        f"--backup-target=encrypted={root}/encrypted?key_file={root}/backup.key",
+        *(f"--embedding-model={name}={provider.url}" for name in ("old", "new")),
+        # The dropped collection stays, because a downtime of over 45 days pauses its timer.
+        f"--undelete-seconds={365 * 86400}",
+    ]
+
+
+def follow(standby, primary):
+    key = ENVIRONMENT["VECTRON_API_KEY"]
+    standby.client(
+        "standby", "follow", primary.grpc_address, "--wait", "--collection=faq", peer_api_key=key
+    )
+
+
 def _create(server):
     vectors = {
         "image": {"size": 16, "distance": "Euclid"},
@@ -146,6 +189,38 @@ def _create(server):
     for name, schema in {"body": {"type": "text", "scoring": True}, "even": "bool"}.items():
         server.call("PUT", f"{path}/index", {"field_name": name, "field_schema": schema})
     server.call("PUT", f"{path}/points", {"points": articles(False)})
+    # Since 2.1.0, IVF files record edits: many in their member lists, and a few in a table.
+    for count in (ARTICLE_COUNT // 4, 20):
+        edit = {"points": list(range(0, 2 * count, 2)), "payload": {"even": True}}
+        server.call("POST", f"{path}/points/payload", edit)
+        server.wait_for_log("ivf_member_renumbered")
+
+    path = "/collections/passages"
+    vectors = {"size": 768, "distance": "Euclid", "datatype": "float16"}
+    server.call("PUT", path, {"vectors": vectors, "shard_number": 1})
+    points = [{"id": number, "vector": passage(number)} for number in range(PASSAGE_COUNT)]
+    server.call("PUT", f"{path}/points", {"points": points})
+    wait_until(lambda: code_bits(server) < 8, "narrow codes")
+
+    path = "/collections/faq"
+    vectors = {"model": "old", "source": "text", "template": "Q: {text}", "distance": "Euclid"}
+    server.call("PUT", path, {"vectors": vectors, "shard_number": 1})
+    code = {"type": "text", "tokenizer": "code", "nested": "files"}
+    for name, schema in {"text": {"type": "text", "scoring": True}, "files[].name": code}.items():
+        server.call("PUT", f"{path}/index", {"field_name": name, "field_schema": schema})
+    server.call("PUT", f"{path}/points", upsert_questions(range(4), False))
+    server.call("POST", f"{path}/clone", {"new_name": "clone"})
+    server.call("POST", f"{path}/model", {"model": "new", "hold": True})
+    wait_until(lambda: alternate(server)["state"] == "held", "the vectors of the new model")
+
+
+def code_bits(server):
+    (index,) = server.call("GET", "/collections/passages")["vector_indexes"].values()
+    return index.get("codes", {}).get("bits", 8)
+
+
+def alternate(server):
+    return server.call("GET", "/collections/faq")["derived_vectors"][""]["alternate"]
 
 
 def _change(server):
@@ -170,6 +245,12 @@ def _change(server):
     server.call("PUT", "/collections/articles/points", {"points": [article(ARTICLE_COUNT)]})
     server.call("POST", "/collections/articles/points/delete", {"points": [3]})
 
+    server.call("PUT", "/collections/faq/points", upsert_questions([4], True))
+    operations = [{"upsert": upsert_questions([2], True)}, {"delete": {"points": [3]}}]
+    server.call("POST", "/collections/faq/points/batch", {"operations": operations, "atomic": True})
+    server.call("POST", "/collections/clone/rename", {"new_name": "retired"})
+    server.call("DELETE", "/collections/retired")
+
 
 def _portable(member):
     """Omits what describes the machine, and the ballast, which the server creates again."""
@@ -183,30 +264,38 @@ def _portable(member):
 
 
 def write_fixture(binary):
-    with (
-        tempfile.TemporaryDirectory() as directory,
-        vectron_process.Server(
-            binary,
-            f"{directory}/data",
-            f"{directory}/log",
-            env=ENVIRONMENT | vectron_process.SMALL_THRESHOLDS,
-        ) as server,
-    ):
-        server.start()
+    with contextlib.ExitStack() as stack:
+        root = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        provider = stack.enter_context(contextlib.closing(FakeProvider()))
+        env = ENVIRONMENT | vectron_process.SMALL_THRESHOLDS
+        server, standby = (
+            stack.enter_context(
+                vectron_process.Server(
+                    binary, root / name, root / f"{name}.log", flags(root, provider), env
+                )
+            ).start()
+            for name in ("data", "standby")
+        )
         version = server.http("GET", "/")[1]["vectron_version"]
         _create(server)
-        secret = server.admin("keys", "create", name="acme", read="notes", tenant="acme")["secret"]
-        for path in ("/collections/products", "/collections/articles"):
+        key = server.admin("keys", "create", name="acme", read="notes", tenant="acme")
+        (root / "secret").write_text(key["secret"])
+        cursor = server.call("POST", "/collections/faq/changes", {"start": "now"})["cursor"]
+        (root / "cursor").write_text(cursor)
+        follow(standby, server)
+        standby.stop()
+        for name in ("products", "articles", "passages", "faq"):
+            path = f"/collections/{name}"
             wait_until(lambda path=path: server.call("GET", path)["status"] == "green", "the index")
         server.restart()
         server.call("POST", "/backups?wait=true", {"name": "fixture", "api_keys": True})
+        body = {"name": "fixture", "collections": ["faq"]}
+        server.call("POST", "/backups?wait=true&target=encrypted", body)
         _change(server)
         server.kill9()
         with tarfile.open(FIXTURES / f"{version}.tar.xz", "x:xz") as archive:
-            archive.add(server.data_dir, "data", filter=_portable)
-            member = tarfile.TarInfo("secret")
-            member.size = len(secret)
-            archive.addfile(member, io.BytesIO(secret.encode()))
+            for name in ("data", "standby", "encrypted", "secret", "cursor"):
+                archive.add(root / name, name, filter=_portable)
             print(f"wrote {archive.name}")
 
 

@@ -9,15 +9,19 @@ import sys
 
 import pytest
 import release_fixture as fixture
+from fake_provider import FakeProvider, embedding
 
 from vectron_tools import ROOT, vectron_process
+from vectron_tools.polling import wait_until
 
 ARCHIVES = sorted(fixture.FIXTURES.glob("*.tar.xz"))
 PRODUCTS = "/collections/shop"  # An alias.
+FAQ = "/collections/faq"
+since_2_1 = pytest.mark.parametrize("archive", ARCHIVES[2:], ids=lambda path: path.name)
 
 
-def test_each_major_release_has_a_fixture():
-    assert {"1.0.0.tar.xz", "2.0.0.tar.xz"} <= {archive.name for archive in ARCHIVES}
+def test_each_release_with_new_formats_has_a_fixture():
+    assert [path.name for path in ARCHIVES[:3]] == ["1.0.0.tar.xz", "2.0.0.tar.xz", "2.1.0.tar.xz"]
 
 
 @pytest.fixture(scope="module", params=ARCHIVES, ids=lambda path: path.name)
@@ -36,10 +40,17 @@ def serve(archive, source, binary, root, env):
     shutil.unpack_archive(archive, root)
     has_changes = source == "data directory"
     directory = root / ("data" if has_changes else "new")
-    flags = [f"--backup-target=default={root}/data/backups"]
-    with vectron_process.Server(
-        binary, directory, root / "log", flags, fixture.ENVIRONMENT | env
-    ) as server:
+    with (
+        contextlib.closing(FakeProvider()) as provider,
+        vectron_process.Server(
+            binary,
+            directory,
+            root / "log",
+            fixture.flags(root, provider),
+            fixture.ENVIRONMENT | env,
+        ) as server,
+    ):
+        server.provider = provider
         server.start()
         if not has_changes:
             server.call("POST", "/backups/fixture/verify?wait=true", {})
@@ -142,9 +153,77 @@ def test_what_2_0_added_is_read_and_not_built_again(archive, source, binary, tmp
         assert server.call("GET", path)["config"]["hnsw_config"]["recall"] == pytest.approx(0.99)
         assert server.call("GET", "/collections/offices/shards")["shard_keys"] == [{"key": 12}]
         log = server.log()
-        if server.has_changes:  # A backup does not have these indexes.
+        if server.has_changes or archive != ARCHIVES[1]:  # A backup of 2.0 lacks these indexes.
             assert "ivf_loaded_from_files" in log and "postings_loaded_from_file" in log
         assert not re.search("building .* again", log)
+
+
+def check_questions(server, path, with_changes, model):
+    page = server.call("POST", f"{path}/points/scroll", {"with_vector": True})
+    assert {point["id"]: (point["payload"], point["vector"]) for point in page["points"]} == {
+        id: (payload, embedding(f"Q: {payload['text']}", model))
+        for id, payload in fixture.questions(with_changes).items()
+    }
+
+
+@since_2_1
+def test_narrow_codes_and_derived_vectors(archive, source, binary, tmp_path):
+    with serve(archive, source, binary, tmp_path, vectron_process.SMALL_THRESHOLDS) as server:
+        # Scores without rescoring come from the stored codes alone.
+        params = {"quantization": {"rescore": False}}
+        for number in range(0, fixture.PASSAGE_COUNT, 20):
+            body = {"query": fixture.passage(number), "limit": 1, "params": params}
+            assert query(server, "/collections/passages", **body) == [number]
+        assert server.plans("passages", **body) == {"hnsw"}
+        assert fixture.code_bits(server) < 8
+        assert "quantizer_trained" not in server.log()
+
+        check_questions(server, FAQ, server.has_changes, "old")
+        for key, text, ids in ("text", "C++", [0]), ("files[].name", "read_file1", [1]):
+            condition = {"must": [{"key": key, "match": {"text": text}}]}
+            assert query(server, FAQ, filter=condition) == ids
+
+        # The stored hashes of the texts spare the provider, and both models' vectors are there.
+        server.call("PUT", f"{FAQ}/points", fixture.upsert_questions([0, 1], False))
+        assert fixture.alternate(server)["state"] == "held"
+        server.call("POST", f"{FAQ}/model/switch", {})
+        wait_until(lambda: server.call("GET", FAQ)["derived_vectors"][""]["model"] == "new")
+        check_questions(server, FAQ, server.has_changes, "new")
+        assert not [text for text in server.provider.embedded if text.startswith("Q:")]
+        test_no_graph_had_to_be_rebuilt(server)
+
+
+@since_2_1
+def test_cursor_standby_dropped_clone_and_encrypted_backup(archive, binary, run, tmp_path):
+    with serve(archive, "data directory", binary, tmp_path, {}) as server:
+        cursor = (tmp_path / "cursor").read_text()
+        page = server.call("POST", f"{FAQ}/changes", {"cursor": cursor})
+        changed = fixture.questions(True)
+        changes = {point["id"]: point.get("payload") for point in page["points"]}
+        assert changes == {2: changed[2], 3: None, 4: changed[4]}
+
+        with vectron_process.Server(
+            binary, tmp_path / "standby", tmp_path / "standby.log", server.args, server.env
+        ) as standby:
+            check_questions(standby.start(), FAQ, False, "old")
+            refusal = standby.http("POST", f"{FAQ}/points/delete", {"points": [0]})[1]["status"]
+            assert refusal["reason"] == "READ_ONLY"
+            mirror = standby.admin("collections")["collections"][0]["id"]
+            fixture.follow(standby, server)  # The primary has another port now.
+            wait_until(lambda: 4 in query(standby, FAQ), "the changes")
+            wait_until(lambda: 3 not in query(standby, FAQ), "the changes")
+            check_questions(standby, FAQ, True, "old")
+            assert standby.admin("collections")["collections"][0]["id"] == mirror, "a new copy"
+
+        server.call("POST", "/collections/retired/undelete", {})
+        check_questions(server, "/collections/retired", False, "old")
+
+        body = {"collection": "faq", "new_name": "decrypted"}
+        server.call("POST", "/backups/fixture/restore?wait=true&target=encrypted", body)
+        check_questions(server, "/collections/decrypted", False, "old")
+
+    refused = run("serve", "--data-dir", tmp_path / "data", "--cluster-version-max=2")
+    assert refused.returncode == 4 and "the cluster is at version" in refused.stderr
 
 
 def test_other_vector_indexes(server):
