@@ -206,9 +206,8 @@ Status NumberReader::ForEachByKey(std::string_view tenant, std::string_view from
 
 void NumberWriter::Assign(std::string_view key, Number previous) {
   Kill(previous);
-  const std::string number = BigEndian(next_++);
-  batch_.Put(Store::kNumbers, ByKeyKey(key), number);
-  batch_.Put(Store::kNumbers, kByNumberTag + number, key);
+  batch_.Put(Store::kNumbers, ByKeyKey(key), BigEndian(next_++));
+  assigned_keys_.emplace_back(key);
 }
 
 void NumberWriter::Remove(std::string_view key, Number previous) {
@@ -217,9 +216,7 @@ void NumberWriter::Remove(std::string_view key, Number previous) {
 }
 
 void NumberWriter::Kill(Number number) {
-  if (number == 0) return;
-  dead_.push_back(number);
-  batch_.Delete(Store::kNumbers, kByNumberTag + BigEndian(number));
+  if (number != 0) dead_.push_back(number);
 }
 
 StatusOr<NumberSet> NumberWriter::Finish() {
@@ -228,8 +225,16 @@ StatusOr<NumberSet> NumberWriter::Finish() {
     flipped[number / kNumbersPerChunk][number % kNumbersPerChunk / kBitsPerWord] |=
         uint64_t{1} << (number % kBitsPerWord);
   };
-  for (const Number number : dead_) flip(number);
-  for (Number number = begin_; number < next_; ++number) flip(number);
+  // A memtable inserts a key without a search if it follows the one before. So the keys by number
+  // are written together, and not in turn with the keys by id.
+  for (const Number number : dead_) {
+    batch_.Delete(Store::kNumbers, kByNumberTag + BigEndian(number));
+    flip(number);
+  }
+  for (Number number = begin_; number < next_; ++number) {
+    batch_.Put(Store::kNumbers, kByNumberTag + BigEndian(number), assigned_keys_[number - begin_]);
+    flip(number);
+  }
   for (auto& [chunk, words] : flipped) {
     const std::string key = kBitmapTag + BigEndian(chunk);
     VECTRON_ASSIGN_OR_RETURN(const auto stored, store_.database().Get(Store::kNumbers, key));

@@ -96,7 +96,7 @@ class NumberWriter {
   // `previous` is the point's number in the store, or 0.
   void Assign(std::string_view key, Number previous);
   void Remove(std::string_view key, Number previous);
-  // Updates the bitmap, and returns the numbers that have died. Call it once.
+  // Completes the changes, and returns the numbers that have died. Call it once.
   StatusOr<NumberSet> Finish();
 
  private:
@@ -107,6 +107,7 @@ class NumberWriter {
   Number& next_;
   const Number begin_;
   std::vector<Number> dead_;
+  std::vector<std::string> assigned_keys_;  // Those of the numbers from `begin_` on.
 };
 
 // Counts the vectors of all points. Leaves `next_number` at its default.
