@@ -22,12 +22,15 @@ constexpr int kHibernatedTickPeriod = 25;
 // A request to several shards arrives as one Post call per shard, and each shard is a Raft group.
 // The worker thread has a higher priority than the calling thread and preempts it after each call,
 // so each call would cost its own round, packet and log sync. To batch the calls, the worker sleeps
-// for kBatchDelay whenever two different groups send messages less than kBatchDelay apart.
+// for kBatchDelay whenever two different groups write and send less than kBatchDelay apart.
 constexpr std::chrono::microseconds kBatchDelay{400};
 // The ReadIndex requests of all groups are sent in batches, one batch at a time. If a batch is
 // still waiting for responses after this long, the next batch starts anyway. This bounds the
 // latency that one group's slow or distant peer adds to the reads of other groups.
 constexpr std::chrono::milliseconds kReadBatchWaitMax{2};
+// The transport's thread steps at most this many bytes of messages itself. Larger ones are worth a
+// handoff, which lets it receive the next ones meanwhile.
+constexpr size_t kInlineMessageBytesMax = 64 << 10;
 
 }  // namespace
 
@@ -46,24 +49,37 @@ StepWorker::StepWorker(const GroupServices& services, LogWriter* log_writer,
   next_maintenance_ = now + services_.options->maintenance_interval;
 }
 
-void StepWorker::Add(std::unique_ptr<Group> group) {
-  MutexLock lock(mutex_);
-  inbox_.added.push_back(std::move(group));
+TimePoint StepWorker::NextRoundTime() const {
+  if (!inbox_.empty()) return TimePoint();
+  const bool has_reads = has_waiting_reads_ || !inbox_.reads.empty();
+  return has_reads ? std::min(next_round_, next_read_batch_) : next_round_;
+}
+
+template <typename Change>
+void StepWorker::Update(const Change& change) {
+  {
+    MutexLock lock(mutex_);
+    change();
+    if (!wake_time_.has_value() || std::max(NextRoundTime(), burst_end_) >= *wake_time_) return;
+    wake_time_.reset();
+  }
+  // If the lock were still held, the woken thread would at once have to wait for it.
   wake_.NotifyOne();
+}
+
+void StepWorker::Add(std::unique_ptr<Group> group) {
+  Update([&] { inbox_.added.push_back(std::move(group)); });
 }
 
 void StepWorker::Remove(std::shared_ptr<Replica> replica, std::function<void()> done) {
-  MutexLock lock(mutex_);
-  inbox_.removed.push_back({std::move(replica), std::move(done)});
-  wake_.NotifyOne();
+  Update([&] { inbox_.removed.push_back({std::move(replica), std::move(done)}); });
 }
 
 void StepWorker::Post(std::shared_ptr<Replica> replica, Action action) {
-  MutexLock lock(mutex_);
-  // If the action is dropped here, the destructor of the Waiter that it holds fails the request.
-  if (closed_) return;
-  inbox_.items.push_back({std::move(replica), NodeId(), 0, std::move(action)});
-  if (inbox_.items.size() == 1) wake_.NotifyOne();
+  Update([&] {
+    // If the action is dropped here, the destructor of the Waiter that it holds fails the request.
+    if (!closed_) inbox_.items.push_back({std::move(replica), NodeId(), 0, std::move(action)});
+  });
 }
 
 void StepWorker::PostMessage(std::shared_ptr<Replica> replica, NodeId from, size_t bytes,
@@ -75,58 +91,63 @@ void StepWorker::PostMessage(std::shared_ptr<Replica> replica, NodeId from, size
   if (inbox_.message_bytes > 0 && inbox_.message_bytes + bytes > bytes_max) return;
   inbox_.message_bytes += bytes;
   inbox_.items.push_back({std::move(replica), from, bytes, std::move(action)});
-  if (inbox_.items.size() == 1) wake_.NotifyOne();
+}
+
+void StepWorker::HandleMessages() {
+  if (round_mutex_.TryLock()) {
+    std::optional<Inbox> inbox;
+    {
+      MutexLock lock(mutex_);
+      // Outside a burst, any other work would have woken the worker's thread.
+      if (wake_time_ > burst_end_ && services_.clock->Now() >= burst_end_ && !inbox_.empty() &&
+          inbox_.message_bytes <= kInlineMessageBytesMax) {
+        inbox = std::exchange(inbox_, {});
+      }
+    }
+    if (inbox.has_value()) RunRoundWith(*std::move(inbox));
+    round_mutex_.Unlock();
+  }
+  Update([] {});
 }
 
 void StepWorker::PostRead(std::shared_ptr<Replica> replica, WaiterPtr<LogIndex> waiter) {
-  MutexLock lock(mutex_);
-  if (closed_) return;
-  inbox_.reads.push_back({std::move(replica), std::move(waiter)});
-  if (inbox_.reads.size() == 1 && !read_batch_in_flight_) wake_.NotifyOne();
+  Update([&] {
+    if (!closed_) inbox_.reads.push_back({std::move(replica), std::move(waiter)});
+  });
 }
 
 void StepWorker::PostPeerLost(NodeId peer) {
-  MutexLock lock(mutex_);
-  // Drop the queued messages from this peer. If it was a leader and has crashed, a heartbeat that
-  // it sent earlier would reset the election timer and delay the failover.
-  size_t dropped_bytes = 0;
-  std::erase_if(inbox_.items, [&](const Item& item) {
-    if (item.from != peer) return false;
-    dropped_bytes += item.bytes;
-    return true;
+  Update([&] {
+    // Drop the queued messages from this peer. If it was a leader and has crashed, a heartbeat that
+    // it sent earlier would reset the election timer and delay the failover.
+    for (const Item& item : inbox_.items) {
+      if (item.from == peer) inbox_.message_bytes -= item.bytes;
+    }
+    std::erase_if(inbox_.items, [peer](const Item& item) { return item.from == peer; });
+    inbox_.lost_peers.push_back(peer);
   });
-  inbox_.message_bytes -= dropped_bytes;
-  inbox_.lost_peers.push_back(peer);
-  wake_.NotifyOne();
 }
 
 void StepWorker::PostPeerRecovered(NodeId peer) {
-  MutexLock lock(mutex_);
-  inbox_.recovered_peers.push_back(peer);
-  wake_.NotifyOne();
+  Update([&] { inbox_.recovered_peers.push_back(peer); });
 }
 
 void StepWorker::Wake() {
   MutexLock lock(mutex_);
   wake_requested_ = true;
   wake_.NotifyAll();
-  batch_delay_.NotifyAll();
 }
 
 void StepWorker::WaitForWork(TimePoint until) {
   MutexLock lock(mutex_);
-  if (std::exchange(is_burst_, false)) batch_delay_.WaitFor(mutex_, kBatchDelay);
-  while (inbox_.empty() && (inbox_.reads.empty() || read_batch_in_flight_) && !wake_requested_) {
-    const Duration left = std::min(wait_until_, until) - services_.clock->Now();
-    if (left <= Duration::zero()) break;
-    wake_.WaitFor(mutex_, left);
+  while (!std::exchange(wake_requested_, false)) {
+    const TimePoint now = services_.clock->Now();
+    const TimePoint due = now < burst_end_ ? burst_end_ : std::min(NextRoundTime(), until);
+    if (due <= now) return;
+    wake_time_ = due;
+    wake_.WaitFor(mutex_, due - now);
+    wake_time_.reset();
   }
-  wake_requested_ = false;
-}
-
-StepWorker::Inbox StepWorker::TakeInbox() {
-  MutexLock lock(mutex_);
-  return std::exchange(inbox_, {});
 }
 
 Group* StepWorker::Find(const std::shared_ptr<Replica>& replica) {
@@ -135,9 +156,18 @@ Group* StepWorker::Find(const std::shared_ptr<Replica>& replica) {
 }
 
 bool StepWorker::RunRound() {
+  MutexLock round_lock(round_mutex_);
+  Inbox inbox;
+  {
+    MutexLock lock(mutex_);
+    std::swap(inbox, inbox_);
+  }
+  return RunRoundWith(std::move(inbox));
+}
+
+bool StepWorker::RunRoundWith(Inbox inbox) {
   RoundContext round;
   round.now = services_.clock->Now();
-  Inbox inbox = TakeInbox();
   std::move(inbox.reads.begin(), inbox.reads.end(), std::back_inserter(waiting_reads_));
   if (round.now >= read_batch_deadline_) read_batch_.clear();
   const auto is_read_batch_due = [this] { return read_batch_.empty() && !waiting_reads_.empty(); };
@@ -152,13 +182,12 @@ bool StepWorker::RunRound() {
     if (rounds_ != nullptr) rounds_->Increment();
   }
   MutexLock lock(mutex_);
-  group_count_ = groups_.size();
-  wait_until_ = !dirty_groups_.empty() ? TimePoint()
+  next_round_ = !dirty_groups_.empty() ? TimePoint()
                 : awake_groups_.empty()
                     ? next_tick_ + (kHibernatedTickPeriod - 1) * services_.options->tick
                     : next_tick_;
-  read_batch_in_flight_ = !read_batch_.empty();
-  if (read_batch_in_flight_) wait_until_ = std::min(wait_until_, read_batch_deadline_);
+  next_read_batch_ = read_batch_.empty() ? TimePoint() : read_batch_deadline_;
+  has_waiting_reads_ = !waiting_reads_.empty();
   return !idle;
 }
 
@@ -248,14 +277,23 @@ void StepWorker::StartReadBatch(RoundContext* round) {
   ProcessDirtyGroups(round);
 }
 
-void StepWorker::FlushRound(RoundContext round) {
-  for (auto& [node, messages] : round.messages) {
+void StepWorker::DetectBurst(const RoundContext& round) {
+  bool is_burst = false;
+  for (const auto& [node, messages] : round.messages) {
     for (const GroupMessage& message : messages) {
-      is_burst_ |=
-          message.group != last_sending_group_ && round.now - last_send_time_ < kBatchDelay;
+      is_burst |= message.group != last_sending_group_ && round.now - last_send_time_ < kBatchDelay;
       last_sending_group_ = message.group;
       last_send_time_ = round.now;
     }
+  }
+  if (!is_burst) return;
+  MutexLock lock(mutex_);
+  burst_end_ = services_.clock->Now() + kBatchDelay;
+}
+
+void StepWorker::FlushRound(RoundContext round) {
+  if (!round.batch.empty()) DetectBurst(round);
+  for (auto& [node, messages] : round.messages) {
     if (services_.transport != nullptr) services_.transport->Send(node, std::move(messages));
   }
   if (!round.batch.empty() || !round.persists.empty()) {
@@ -280,6 +318,7 @@ void StepWorker::Write(LogBatch batch, std::vector<RoundContext::PendingPersist>
 }
 
 void StepWorker::CloseAll(const Status& error) {
+  MutexLock round_lock(round_mutex_);
   RoundContext round;
   round.now = services_.clock->Now();
   Inbox inbox;
@@ -302,11 +341,6 @@ void StepWorker::CloseAll(const Status& error) {
   groups_.clear();
   round.batch.RequireSync();
   FlushRound(std::move(round));
-}
-
-size_t StepWorker::group_count() const {
-  MutexLock lock(mutex_);
-  return group_count_;
 }
 
 }  // namespace vectron::consensus

@@ -6,6 +6,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -26,10 +27,11 @@ namespace vectron::consensus {
 //
 // Linearizable reads are batched across groups (ADR 68). The worker sends the ReadIndex requests of
 // all waiting reads in the same round, so the requests share one packet per peer. Reads that arrive
-// while such a batch is in flight wait for the next batch, and do not wake the worker.
+// while such a batch is in flight wait for the next batch.
 //
-// RunRound must be called by one thread at a time. It never blocks on the disk, the network or a
-// state machine. The other methods are thread-safe.
+// The worker's thread alternates between WaitForWork and RunRound. While it sleeps, the transport's
+// thread runs the rounds for small messages itself, because waking a thread costs more than such a
+// round. A round never blocks on the disk, the network or a state machine. Thread-safe.
 class StepWorker {
  public:
   using Action = absl::AnyInvocable<void(Group&, RoundContext&)>;
@@ -44,8 +46,12 @@ class StepWorker {
   // Runs `action` in the next round, unless the replica has been removed by then. After CloseAll,
   // destroys `action` immediately.
   void Post(std::shared_ptr<Replica> replica, Action action);
-  // Like Post, for a message from a peer. Drops the message if the inbox is full.
+  // Like Post, for a message from a peer. Drops the message if the inbox is full. Call
+  // HandleMessages after the last message of a packet.
   void PostMessage(std::shared_ptr<Replica> replica, NodeId from, size_t bytes, Action action);
+  // Runs a round on the calling thread if the posted messages are small and the worker's thread is
+  // asleep. Otherwise leaves them to that thread.
+  void HandleMessages();
   // Passes a read to Group::ReadIndex in the next read batch. Drops it in the same cases as Post.
   void PostRead(std::shared_ptr<Replica> replica, WaiterPtr<LogIndex> waiter);
   // Drops queued messages from `peer` and notifies the groups that it is unreachable.
@@ -62,8 +68,6 @@ class StepWorker {
   // Runs a final round, which fails all pending requests with `error` and submits the groups' last
   // log writes. Anything posted afterwards is dropped.
   void CloseAll(const Status& error);
-
-  size_t group_count() const;
 
  private:
   struct Item {
@@ -96,11 +100,17 @@ class StepWorker {
     }
   };
 
-  Inbox TakeInbox();
+  // Returns when the next round is due, unless there is a burst.
+  TimePoint NextRoundTime() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Calls `change` under `mutex_`, and wakes the worker's thread if it would now sleep too long.
+  template <typename Change>
+  void Update(const Change& change);
+  bool RunRoundWith(Inbox inbox);
   void Deliver(Inbox inbox, RoundContext* round);
   void TickIfDue(RoundContext* round);
   void ProcessDirtyGroups(RoundContext* round);
   void StartReadBatch(RoundContext* round);
+  void DetectBurst(const RoundContext& round);
   void FlushRound(RoundContext round);
   void Write(LogBatch batch, std::vector<RoundContext::PendingPersist> persists);
   Group* Find(const std::shared_ptr<Replica>& replica);
@@ -109,7 +119,8 @@ class StepWorker {
   LogWriter* const log_writer_;
   prometheus::Counter* rounds_ = nullptr;
 
-  // Accessed only by the worker's thread.
+  // Held during a round, and taken before `mutex_`. Guards the members up to `mutex_`.
+  Mutex round_mutex_;
   std::map<GroupId, std::unique_ptr<Group>> groups_;
   std::set<GroupId> awake_groups_;  // Groups that need ticks.
   ElectionLogger election_logger_;
@@ -122,19 +133,22 @@ class StepWorker {
   int64_t tick_count_ = 0;
   GroupId last_sending_group_;
   TimePoint last_send_time_;
-  // Set when different groups send messages in quick succession. The next WaitForWork then sleeps
-  // briefly, so that the next round can batch more events.
-  bool is_burst_ = false;
 
-  mutable Mutex mutex_;
+  Mutex mutex_;
   CondVar wake_;
-  CondVar batch_delay_;  // Used for the sleep after a burst. The Post methods do not signal it.
   Inbox inbox_ ABSL_GUARDED_BY(mutex_);
   bool wake_requested_ ABSL_GUARDED_BY(mutex_) = false;
-  bool read_batch_in_flight_ ABSL_GUARDED_BY(mutex_) = false;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
-  TimePoint wait_until_ ABSL_GUARDED_BY(mutex_);
-  size_t group_count_ ABSL_GUARDED_BY(mutex_) = 0;
+  // When the groups need a round even if nothing is posted.
+  TimePoint next_round_ ABSL_GUARDED_BY(mutex_);
+  // When the next read batch starts at the latest, and whether the last round left reads for it.
+  TimePoint next_read_batch_ ABSL_GUARDED_BY(mutex_);
+  bool has_waiting_reads_ ABSL_GUARDED_BY(mutex_) = false;
+  // A *burst* begins when different groups write in quick succession. No round starts until it
+  // ends, so that the next one can batch more events.
+  TimePoint burst_end_ ABSL_GUARDED_BY(mutex_);
+  // When the worker's thread wakes by itself. Empty while it is awake or about to be.
+  std::optional<TimePoint> wake_time_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace vectron::consensus

@@ -49,6 +49,8 @@ class PeerServer {
   WorkerService& worker() { return worker_; }
   PlacementService& placement() { return placement_; }
   RaftService& raft() { return raft_; }
+  // The loop on which Raft messages arrive.
+  net::EventLoop* raft_loop() const { return server_->high_priority_loop(); }
 
   // HOST:PORT, with the port that was actually bound.
   const std::string& address() const { return server_->address(); }

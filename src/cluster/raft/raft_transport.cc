@@ -38,10 +38,11 @@ RaftTransport::Metrics::Metrics(MetricsRegistry* registry)
 StatusOr<std::unique_ptr<RaftTransport>> RaftTransport::Start(const RaftTransportOptions& options,
                                                               const Environment& environment) {
   std::unique_ptr<RaftTransport> transport(new RaftTransport(options, environment));
-  VECTRON_ASSIGN_OR_RETURN(
-      transport->message_loop_,
-      net::ClientLoop::Start(environment.runtime,
-                             {.name = "raft-peers", .priority = ThreadPriority::kLatencyCritical}));
+  if (transport->message_loop_ == nullptr) {
+    VECTRON_ASSIGN_OR_RETURN(transport->own_message_loop_,
+                             net::ClientLoop::Start(environment.runtime, {.name = "raft-peers"}));
+    transport->message_loop_ = transport->own_message_loop_.get();
+  }
   VECTRON_ASSIGN_OR_RETURN(transport->snapshot_loop_,
                            net::ClientLoop::Start(environment.runtime, {.name = "snapshots"}));
   transport->snapshot_receiver_ = std::make_unique<SnapshotReceiver>(
@@ -79,7 +80,7 @@ void RaftTransport::Stop() {
   for (const auto& [stream, from] : incoming) stream->End(cause);
   for (const auto& [node, link] : links) link->Close();
   if (snapshot_sender_ != nullptr) snapshot_sender_->Stop();
-  if (message_loop_ != nullptr) message_loop_->Stop();
+  if (own_message_loop_ != nullptr) own_message_loop_->Stop();
   if (snapshot_loop_ != nullptr) snapshot_loop_->Stop();
   snapshot_read_pool_.Stop();
   if (snapshot_receiver_ != nullptr) snapshot_receiver_->Stop();
@@ -112,11 +113,10 @@ std::shared_ptr<PeerLink> RaftTransport::LinkTo(NodeId node) {
   if (is_stopped_) return nullptr;
   std::shared_ptr<PeerLink>& link = links_[node];
   if (link == nullptr) {
-    link = std::make_shared<PeerLink>(
-        options_.self, options_.link,
-        PeerLink::Environment{message_loop_.get(), environment_.directory, &dispatcher_,
-                              options_.identity.get()},
-        node);
+    link = std::make_shared<PeerLink>(options_.self, options_.link,
+                                      PeerLink::Environment{message_loop_, environment_.directory,
+                                                            &dispatcher_, options_.identity.get()},
+                                      node);
     link->Start();
   }
   return link;

@@ -46,6 +46,9 @@ class RaftTransport final : public consensus::Transport {
     Runtime* runtime = nullptr;
     PeerDirectory* directory = nullptr;
     MetricsRegistry* metrics = nullptr;
+    // The loop on which messages arrive, if any can. They are then sent on it too, so that a reply
+    // wakes no other thread. It must be stopped after the transport, but before that is destroyed.
+    net::EventLoop* message_loop = nullptr;
   };
 
   // Returns INTERNAL if the event loops cannot be started.
@@ -99,7 +102,8 @@ class RaftTransport final : public consensus::Transport {
   const Metrics metrics_;
   RaftDispatcher dispatcher_;
   // Messages and snapshots use separate threads, so that snapshots never delay messages.
-  std::unique_ptr<net::ClientLoop> message_loop_;
+  std::unique_ptr<net::ClientLoop> own_message_loop_;  // Null if the environment has one.
+  net::ClientLoop* message_loop_ = environment_.message_loop;
   std::unique_ptr<net::ClientLoop> snapshot_loop_;
   ThreadPool snapshot_read_pool_;  // Reads the files of outgoing snapshots.
   std::unique_ptr<SnapshotSender> snapshot_sender_;

@@ -141,7 +141,7 @@ void GrpcServer::Shutdown(std::chrono::milliseconds grace) {
     const GrpcStatus cause{absl::StatusCode::kUnavailable, "the server is shutting down"};
     for (const auto& loop : loops_) {
       loop->ForEachConnection([&](Connection& connection) {
-        static_cast<Http2Connection&>(connection).AbortCalls(cause);
+        if (auto* served = dynamic_cast<Http2Connection*>(&connection)) served->AbortCalls(cause);
       });
     }
     call_state_.in_flight.WaitUntilDrained(runtime_, kNoDeadline);

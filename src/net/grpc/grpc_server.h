@@ -81,6 +81,11 @@ class GrpcServer {
 
   // HOST:PORT, with the port that was actually bound.
   const std::string& address() const;
+  // Returns the loop of the high-priority services, or null if there are none. Client channels may
+  // share it. Shutdown closes their connections and stops it.
+  EventLoop* high_priority_loop() const {
+    return high_priority_methods_.empty() ? nullptr : loops_.back().get();
+  }
 
   // Reports NOT_SERVING, rejects new calls, waits up to `grace` for in-flight calls, and then
   // cancels them. Returns when all calls have finished and all connections are closed. Idle clients

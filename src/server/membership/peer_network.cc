@@ -106,8 +106,10 @@ Status PeerNetwork::StartTransport(const Identity& identity, MetricsRegistry* me
   // The saved list may have an old address for this node. Replace it, because another node may be
   // at that address now and must not be mistaken for this one.
   directory_.OverrideAddress(identity.node, identity.store, internal_address());
-  VECTRON_ASSIGN_OR_RETURN(transport_, cluster::RaftTransport::Start(
-                                           options, {&channels_->runtime(), &directory_, metrics}));
+  net::EventLoop* const loop = server_ == nullptr ? nullptr : server_->raft_loop();
+  VECTRON_ASSIGN_OR_RETURN(
+      transport_,
+      cluster::RaftTransport::Start(options, {&channels_->runtime(), &directory_, metrics, loop}));
   if (server_ != nullptr) server_->raft().Attach(transport_.get());
   return OkStatus();
 }

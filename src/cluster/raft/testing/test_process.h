@@ -109,8 +109,10 @@ class TestProcess {
     receiver.dir = temp_dir_.path();
     // Effectively disable the keepalive timeout. Tests that need it override this.
     options.link.keepalive_timeout = std::chrono::minutes(10);
-    auto started = net::GrpcServer::Start(&SystemRuntime(), {.listen = listen},
-                                          {&service_, options.identity.get()});
+    auto started = net::GrpcServer::Start(
+        &SystemRuntime(),
+        {.listen = listen, .high_priority_services = {&service_, options.identity.get()}},
+        {&service_, options.identity.get()});
     VECTRON_CHECK_OK(started);
     server_ = *std::move(started);
   }
@@ -118,8 +120,8 @@ class TestProcess {
 
   void Start() {
     options.identity->SetSelf({"", options.self.id.store, ""});
-    auto started =
-        cluster::RaftTransport::Start(options, {&SystemRuntime(), &directory, &metrics_});
+    auto started = cluster::RaftTransport::Start(
+        options, {&SystemRuntime(), &directory, &metrics_, server_->high_priority_loop()});
     VECTRON_CHECK_OK(started);
     transport = *std::move(started);
     transport->SetReceiver(&receiver);
@@ -130,8 +132,9 @@ class TestProcess {
     service_.Attach(nullptr);
     transport->SetReceiver(nullptr);
     transport->Stop();
-    server_.reset();
+    server_->Shutdown(std::chrono::milliseconds::zero());
     transport.reset();
+    server_.reset();
   }
   // Returns this node's entry for a PeerDirectory. The entry's address is `address`, or the listen
   // address if `address` is empty.
