@@ -115,6 +115,7 @@ std::vector<std::shared_ptr<Connection>> EventLoop::Connections() {
 
 void EventLoop::Run() {
   this_loop = this;
+  if (options_.serves_requests) MakeCurrent();
   const auto work = boost::asio::make_work_guard(*io_);
   while (!io_->stopped()) RunCatchingExceptions([this] { io_->run(); });
   timer_.reset();

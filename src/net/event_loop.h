@@ -1,7 +1,6 @@
 #pragma once
 
 #include <absl/container/flat_hash_set.h>
-#include <absl/functional/any_invocable.h>
 #include <absl/functional/function_ref.h>
 
 #include <map>
@@ -12,6 +11,7 @@
 
 #include "base/error.h"
 #include "base/mutex.h"
+#include "base/request_thread.h"
 #include "base/runtime.h"
 #include "net/timer.h"
 
@@ -41,16 +41,16 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
 // An Asio io_context and the one thread that runs it. All I/O of a connection happens on its loop's
 // thread, and other threads use Post to run code there. Thread-safe, except where noted.
-class EventLoop {
+class EventLoop final : public RequestThread {
  public:
-  using Task = absl::AnyInvocable<void()>;
-
   struct Options {
     std::string name;
     ThreadPriority priority = ThreadPriority::kNormal;
     // If a task or I/O callback throws (most likely std::bad_alloc), log the exception and continue
     // instead of terminating the process.
     bool catches_exceptions = false;
+    // Whether the loop is its thread's RequestThread::Current. A shared_ptr must then own it.
+    bool serves_requests = false;
   };
 
   // The clock of `runtime` must be the real one, because Asio's timers use that.
@@ -63,7 +63,7 @@ class EventLoop {
 
   // Runs `task` on the loop thread, in posting order. The task must not block. A burst of posts
   // wakes the thread only once. If the loop has stopped, drops the task and returns false.
-  bool Post(Task task);
+  bool Post(Task task) override;
   bool PostAfter(Duration delay, Task task);
   // Like Post, but runs `task` immediately if called on the loop thread.
   bool Dispatch(Task task);

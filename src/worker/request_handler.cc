@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "base/coverage_mark.h"
+#include "base/request_thread.h"
 #include "base/responder.h"
 #include "base/retry_window.h"
 #include "model/change_feed.h"
@@ -413,6 +414,8 @@ struct RequestHandler::ReadCall {
   HostedShardPtr hosted;
   Responder<Response> responder;
   TimePoint arrived_at;
+  // The caller's, if the read may run there while it is small.
+  std::shared_ptr<RequestThread> thread = nullptr;
   Duration read_index_wait = {};
 
   // A *speculative* read runs while its read index is being confirmed. Its response stands if the
@@ -727,22 +730,24 @@ std::optional<StatusOr<Response>> RequestHandler::TryRead(const cluster::ReadOpt
 
 template <typename Call, typename Run>
 void RequestHandler::Enqueue(const std::shared_ptr<Call>& call, const Run& run, bool is_small) {
+  auto step = [self = shared_from_this(), call, run] {
+    if (call->speculation && call->speculation->has_run) return self->Conclude(call, run);
+    const FairExecutor::Slot slot = self->TryAcquireSlot(*call->hosted, call->request);
+    slot ? self->RunAndRespond(call, run, /*is_small=*/true)
+         : self->Submit(call, run, /*is_small=*/true);
+  };
+  if (!is_small || call->thread == nullptr || !call->thread->Post(std::move(step)))
+    Submit(call, run, is_small);
+}
+
+template <typename Call, typename Run>
+void RequestHandler::Submit(const std::shared_ptr<Call>& call, const Run& run, bool is_small) {
   const bool queued = environment_.executor->TrySubmit(
       KeyOf(*call->hosted, call->request.read.tenant,
             is_small ? Queue::kSmallReads : Queue::kLargeReads),
       [self = shared_from_this(), call, run, is_small] {
         if (call->speculation && call->speculation->has_run) return self->Conclude(call, run);
-        const Duration wait = self->environment_.clock->Now() - call->arrived_at;
-        auto response = run(*call->hosted, call->request, is_small);
-        if (!response.has_value()) return self->Enqueue(call, run, /*is_small=*/false);
-        if (response->ok()) {
-          (*response)->times.read_index_us = Microseconds(call->read_index_wait);
-          (*response)->times.queue_us = Microseconds(wait - call->read_index_wait);
-        }
-        if (!call->speculation) return call->responder(*std::move(response));
-        call->speculation->response = *std::move(response);
-        call->speculation->has_run = true;
-        if (call->EndStep()) self->Conclude(call, run);
+        self->RunAndRespond(call, run, is_small);
       },
       [&read = call->request.read, clock = environment_.clock] {
         return !CheckReadActive(read, clock->Now()).ok();
@@ -750,6 +755,28 @@ void RequestHandler::Enqueue(const std::shared_ptr<Call>& call, const Run& run, 
   if (queued) return;
   call->responder(MakeError(Reason::kOverloaded, "too many searches are queued on this worker",
                             {{"retry_after_ms", "50"}}));
+}
+
+template <typename Request>
+FairExecutor::Slot RequestHandler::TryAcquireSlot(const HostedShard& hosted,
+                                                  const Request& request) const {
+  return MayBlock(hosted, request) ? FairExecutor::Slot() : environment_.executor->TryAcquireSlot();
+}
+
+template <typename Call, typename Run>
+void RequestHandler::RunAndRespond(const std::shared_ptr<Call>& call, const Run& run,
+                                   bool is_small) {
+  const Duration wait = environment_.clock->Now() - call->arrived_at;
+  auto response = run(*call->hosted, call->request, is_small);
+  if (!response.has_value()) return Submit(call, run, /*is_small=*/false);
+  if (response->ok()) {
+    (*response)->times.read_index_us = Microseconds(call->read_index_wait);
+    (*response)->times.queue_us = Microseconds(wait - call->read_index_wait);
+  }
+  if (!call->speculation) return call->responder(*std::move(response));
+  call->speculation->response = *std::move(response);
+  call->speculation->has_run = true;
+  if (call->EndStep()) Conclude(call, run);
 }
 
 template <typename Call, typename Run>
@@ -840,9 +867,9 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   bool is_small = IsSmall(request, *hosted.collection);
   const bool has_read_index = TryGetReadIndex(hosted, request).has_value();
   const bool must_offload = MustOffload(hosted, request.read);
-  if (has_read_index && !must_offload && is_small && !MayBlock(hosted, request)) {
+  if (has_read_index && !must_offload && is_small) {
     // Fast path: no thread handoff and no call state to allocate.
-    if (const FairExecutor::Slot slot = environment_.executor->TryAcquireSlot()) {
+    if (const FairExecutor::Slot slot = TryAcquireSlot(hosted, request)) {
       if (auto response = run(hosted, request, is_small)) {
         report(response->status());
         return done(*std::move(response));
@@ -858,7 +885,9 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   using Call = ReadCall<Request, Response>;
   auto call = std::make_shared<Call>(Call{std::move(ticket), std::move(request), admitted->hosted,
                                           Responder(std::move(finish)), begin});
-  if (has_read_index) return Enqueue(call, run, is_small);
+  if (has_read_index) return Submit(call, run, is_small);
+  if (!must_offload && is_small && !MayBlock(hosted, call->request))
+    call->thread = RequestThread::Current();
   if (admitted->speculation_index.has_value())
     call->speculation = typename Call::Speculation{*admitted->speculation_index};
   EnqueueAfterReadIndex(call, run, is_small);

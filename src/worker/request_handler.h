@@ -38,11 +38,11 @@ Status CheckReadActive(const cluster::ReadOptions& read, TimePoint now);
 // appended to the shard's Raft log. The response is the result of applying the log entry.
 //
 // A read is validated, obtains a read index, and runs on the shard. It is classified as small or
-// large by its estimated cost. A small read runs on the caller's thread if the read index is
-// available immediately. All other reads run on the executor, never on the Raft threads. A small
-// read has a low work budget (a limit on CPU work). If it exceeds that budget, it restarts in the
-// executor's queue for the collection's large reads. A search may run while its read index is being
-// confirmed (ADR 68).
+// large by its estimated cost. A small read runs on the caller's thread, at once if the read
+// index is available, and otherwise later if that is a RequestThread. All other reads run on the
+// executor, never on the Raft threads. A small read has a low work budget (a limit on CPU work). If
+// it exceeds that budget, it restarts in the executor's queue for the collection's large reads. A
+// search may run while its read index is being confirmed (ADR 68).
 //
 // Thread-safe. Requests in flight hold a shared_ptr to the handler.
 class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
@@ -153,14 +153,24 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   template <typename Response, typename Body>
   std::optional<StatusOr<Response>> TryRead(const cluster::ReadOptions& read, bool is_small,
                                             const Body& body) const;
-  // Queues `run(shard, request, is_small)` on the executor and responds with its result. A
-  // small read that exceeds its work budget is queued again as a large one.
+  // Returns an empty slot if even a small read must not run on the calling thread right now.
+  template <typename Request>
+  FairExecutor::Slot TryAcquireSlot(const HostedShard& hosted, const Request& request) const;
+  // Calls `run(shard, request, is_small)` and responds with its result. A small read that exceeds
+  // its work budget is submitted again as a large one.
+  template <typename Call, typename Run>
+  void RunAndRespond(const std::shared_ptr<Call>& call, const Run& run, bool is_small);
+  // Queues the read's next step, which is RunAndRespond or Conclude, on the executor.
+  template <typename Call, typename Run>
+  void Submit(const std::shared_ptr<Call>& call, const Run& run, bool is_small);
+  // Like Submit, but prefers the caller's thread.
   template <typename Call, typename Run>
   void Enqueue(const std::shared_ptr<Call>& call, const Run& run, bool is_small);
   // Like Enqueue, for a read that has no read index yet. Only a speculative read is queued at once.
   template <typename Call, typename Run>
   void EnqueueAfterReadIndex(const std::shared_ptr<Call>& call, const Run& run, bool is_small);
-  // Responds to a speculative read, or repeats it. Call on the executor, after both of its steps.
+  // Responds to a speculative read, or repeats it. Call after both of its steps, and not on a Raft
+  // thread.
   template <typename Call, typename Run>
   void Conclude(const std::shared_ptr<Call>& call, const Run& run);
   // Returns the read index if it is available without waiting.

@@ -117,7 +117,9 @@ Status GrpcServer::StartLoopsAndListen(const GrpcServerOptions& options) {
 Status GrpcServer::AddLoop(const std::string& name, ThreadPriority priority,
                            const Methods* methods) {
   VECTRON_ASSIGN_OR_RETURN(auto loop,
-                           EventLoop::Start(&runtime_, {.name = name, .priority = priority}));
+                           EventLoop::Start(&runtime_, {.name = name,
+                                                        .priority = priority,
+                                                        .serves_requests = methods == &methods_}));
   dispatchers_.push_back(std::make_unique<CallDispatcher>(loop.get(), methods, &decode_pool_));
   loops_.push_back(std::move(loop));
   return OkStatus();

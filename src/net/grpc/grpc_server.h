@@ -115,7 +115,7 @@ class GrpcServer {
   // Accepts connections and runs their handshakes.
   std::unique_ptr<EventLoop> accept_loop_;
   // The last loop serves high-priority clients if there are high-priority services.
-  std::vector<std::unique_ptr<EventLoop>> loops_;
+  std::vector<std::shared_ptr<EventLoop>> loops_;
   std::vector<std::unique_ptr<CallDispatcher>> dispatchers_;  // One per loop.
   std::unique_ptr<Listener> listener_;
   size_t next_loop_ = 0;  // Accessed only by the accept loop.

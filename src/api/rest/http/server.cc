@@ -38,7 +38,8 @@ Status HttpServer::Start() {
   for (int i = 0; i < count; ++i) {
     VECTRON_ASSIGN_OR_RETURN(
         auto loop, net::EventLoop::Start(context_->runtime, {.name = fmt::format("http-{}", i),
-                                                             .catches_exceptions = true}));
+                                                             .catches_exceptions = true,
+                                                             .serves_requests = true}));
     loops_.push_back(std::move(loop));
   }
   const auto on_accept = [this](std::unique_ptr<net::Stream> stream) {
