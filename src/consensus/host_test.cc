@@ -3,13 +3,18 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <array>
 #include <atomic>
 #include <future>
 #include <memory>
 #include <thread>
 
 #include "base/runtime.h"
+#include "base/sync_call.h"
+#include "base/testing/eventually.h"
 #include "base/testing/temp_dir.h"
+#include "consensus/testing/memory_network.h"
 #include "consensus/testing/test_machine.h"
 
 namespace vectron::consensus {
@@ -464,6 +469,67 @@ TEST_F(HostTest, LogIsTruncatedUpToDurableIndex) {
   Restart();
   ASSERT_TRUE(ReadIndex().ok());
   EXPECT_EQ(machine_->hash(), hash);
+}
+
+// The simulations have no threads, so only this test lets a transport's thread run rounds.
+TEST(ReplicatedHostTest, ConcurrentReadsOnEveryNodeSeeAcknowledgedWrites) {
+  const testing::TempDir dir;
+  testing::MemoryNetwork network({.delay_min = {}, .delay_max = {}}, &SystemRuntime());
+  const std::jthread deliverer([&](const std::stop_token& stop) {
+    while (!stop.stop_requested()) {
+      if (!network.DeliverDuePackets()) SystemRuntime().SleepFor(std::chrono::microseconds(50));
+    }
+  });
+  std::vector<Member> members;
+  for (uint64_t id = 1; id <= 3; ++id) members.push_back({ReplicaId(id), NodeId(id), false});
+  std::vector<std::unique_ptr<Host>> hosts;
+  for (const Member& member : members) {
+    const std::string path = dir.Join(std::to_string(member.node.value()));
+    auto host =
+        Host::Open({.self = member.node, .dir = path, .seed = member.node.value()},
+                   {.runtime = &SystemRuntime(), .transport = network.TransportOf(member.node)});
+    ASSERT_TRUE(host.ok()) << host.status();
+    hosts.push_back(*std::move(host));
+    GroupOptions options;
+    options.group = kGroup;
+    options.self = member.replica;
+    options.initial_members = members;
+    ASSERT_TRUE(
+        hosts.back()->StartGroup(options, std::make_shared<TestMachine>(path + "-state")).ok());
+  }
+
+  // Any request may fail while there is no leader.
+  std::atomic<uint64_t> acknowledged = 0;
+  std::atomic<int> write_count = 0;
+  std::array<std::atomic<int>, 3> confirmed_on_deliverer_counts{};
+  std::vector<std::jthread> clients;
+  for (size_t i = 0; i < hosts.size(); ++i) {
+    clients.emplace_back([&, i](const std::stop_token& stop) {
+      while (!stop.stop_requested()) {
+        const Deadline deadline = SystemRuntime().Now() + seconds(1);
+        const auto written = SyncCall<ProposalResult>([&](auto done) {
+          hosts[i]->Propose(kGroup, {{}, "a"}, deadline, std::move(done));
+        });
+        if (written.ok()) {
+          acknowledged = written->index.value();
+          ++write_count;
+        }
+        const uint64_t before = acknowledged;
+        const auto read = SyncCall<LogIndex>([&](auto done) {
+          hosts[i]->ReadIndex(kGroup, deadline, [&, done = std::move(done)](auto index) mutable {
+            confirmed_on_deliverer_counts[i] += std::this_thread::get_id() == deliverer.get_id();
+            done(std::move(index));
+          });
+        });
+        EXPECT_GE(read.value_or(LogIndex(before)).value(), before);
+      }
+    });
+  }
+  EXPECT_TRUE(Eventually([&] {
+    return write_count >= 50 &&
+           std::all_of(confirmed_on_deliverer_counts.begin(), confirmed_on_deliverer_counts.end(),
+                       [](const auto& count) { return count > 0; });
+  }));
 }
 
 }  // namespace

@@ -5,6 +5,7 @@
 #include <limits>
 #include <thread>
 
+#include "base/request_thread.h"
 #include "base/runtime.h"
 #include "base/testing/eventually.h"
 #include "shard/store/shard_descriptor.h"
@@ -130,6 +131,64 @@ TEST_F(WorkerTest, SearchThatRanBeforeItsReadIndexIsRepeatedIfStale) {
   EXPECT_EQ(search([&] { EXPECT_TRUE(Upsert(16, {MakePoint(2)}).ok()); })->results[0].size(), 2u);
   const auto deposed = search([&] { host_->SetIsLeader(GroupOf(ShardId(16)), false); });
   EXPECT_EQ(ReasonOf(deposed.status()), Reason::kUnavailable);
+}
+
+// Runs its tasks only when it is told to. Only the thread that makes it may post to it.
+class ManualRequestThread final : public RequestThread {
+ public:
+  ManualRequestThread() { MakeCurrent(); }
+
+  bool Post(Task task) override {
+    if (!is_stopped) tasks_.push_back(std::move(task));
+    return !is_stopped;
+  }
+  void RunTasks() {
+    while (!tasks_.empty()) {
+      for (Task& task : std::exchange(tasks_, {})) task();
+    }
+  }
+
+  bool is_stopped = false;
+
+ private:
+  std::vector<Task> tasks_;
+};
+
+TEST_F(WorkerTest, SmallSearchReturnsToItsNetworkThreadAfterItsReadIndex) {
+  StartWith({Collection("a", {16})});
+  ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
+  host_->DisableFastReads();
+  std::thread([&] {
+    const auto thread = std::make_shared<ManualRequestThread>();
+    // Returns the number of hits, and whether they were delivered on this thread.
+    const auto search = [&](cluster::ReadOptions read, uint32_t k, uint64_t id_written_meanwhile) {
+      SearchQuery query;
+      query.vector = {0, 2, 0, 1};
+      query.k = k;
+      std::promise<std::pair<size_t, bool>> promise;
+      auto result = promise.get_future();
+      host_->HoldReads();
+      worker_->Search({RouteTo(16), std::move(read), std::vector{query}, {}},
+                      [promise = std::move(promise), caller = std::this_thread::get_id()](
+                          StatusOr<cluster::SearchResponse> found) mutable {
+                        promise.set_value({found.value().results[0].size(),
+                                           std::this_thread::get_id() == caller});
+                      });
+      thread->RunTasks();
+      EXPECT_EQ(result.wait_for(seconds(0)), std::future_status::timeout);
+      EXPECT_TRUE(Upsert(16, {MakePoint(id_written_meanwhile)}).ok());
+      host_->ReleaseReads();
+      thread->RunTasks();
+      return result.get();
+    };
+    using Result = std::pair<size_t, bool>;
+    EXPECT_EQ(search({}, 10, 2), Result(2, true));
+    EXPECT_EQ(search({.is_thread_busy = true}, 10, 3), Result(3, true));
+    EXPECT_EQ(search({.must_offload = true}, 10, 4), Result(4, false));
+    EXPECT_EQ(search({.is_thread_busy = true}, 5'000, 5), Result(5, false));
+    thread->is_stopped = true;
+    EXPECT_EQ(search({.is_thread_busy = true}, 10, 6), Result(6, false));
+  }).join();
 }
 
 // A backup may be based on a newer cluster map (the cluster metadata) than this node has, so it may
