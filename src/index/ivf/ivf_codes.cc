@@ -8,6 +8,7 @@
 #include <memory>
 #include <utility>
 
+#include "base/check.h"
 #include "index/common/components.h"
 #include "index/common/index_file.h"
 
@@ -303,6 +304,7 @@ Probe::Estimates& Probe::Estimate(Measure measure, const Centroid& centroid, dou
   const Tables& tables = is_near ? near_tables_ : tables_;
 
   const size_t count = CodeCountOf(space_, codes);
+  VECTRON_CHECK(positions.empty() || positions.back() < count);
   const size_t estimated_count = positions.empty() ? count : positions.size();
   estimates_.values.assign(estimated_count, 0);
   estimates_.errors.resize(estimated_count);

@@ -287,7 +287,8 @@ StatusOr<std::vector<PagePtr>> ReadChunks(const IvfContext& context, const Vecto
   std::vector<PagePtr> codes(refs.size());
   std::vector<size_t> missing;
   for (size_t i = 0; i < refs.size(); ++i) {
-    codes[i] = chunk_of(i).codes;
+    // An empty chunk has the offset of the next one, and so must stay out of the cache.
+    codes[i] = chunk_of(i).count == 0 ? JoinCodes(context.space, {}) : chunk_of(i).codes;
     if (codes[i] == nullptr && context.cache != nullptr) codes[i] = context.cache->Find(key_of(i));
     if (codes[i] == nullptr) missing.push_back(i);
   }

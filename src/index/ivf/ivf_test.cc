@@ -8,6 +8,7 @@
 
 #include "base/runtime.h"
 #include "index/common/search_trace.h"
+#include "index/ivf/ivf_files.h"
 #include "index/ivf/ivf_search.h"
 #include "index/ivf/ivf_updater.h"
 #include "index/testing/fixtures.h"
@@ -40,15 +41,15 @@ class IvfTest : public ::testing::Test {
  protected:
   void Create(Metric metric, size_t dimension, size_t list_size_max = 48) {
     metric_ = metric;
-    options_ = {
-        std::make_shared<IvfContext>(IvfContext{IvfSpace(metric, dimension), list_size_max}),
-        source_,
-        [this] { return edits_; },
-        &SystemRuntime(),
-        [this]() -> StatusOr<IndexFilePtr> {
-          return std::make_shared<IndexFile>(dir_.Join(std::to_string(++file_count_)));
-        },
-        /*buffer_bytes=*/256 << 10};
+    options_ = {std::make_shared<IvfContext>(
+                    IvfContext{IvfSpace(metric, dimension), list_size_max, cache_}),
+                source_,
+                [this] { return edits_; },
+                &SystemRuntime(),
+                [this]() -> StatusOr<IndexFilePtr> {
+                  return std::make_shared<IndexFile>(dir_.Join(std::to_string(++file_count_)));
+                },
+                /*buffer_bytes=*/256 << 10};
     updater_ = IvfUpdater::Open(options_, {}, &edits_).value();
     directory_ = std::make_shared<IvfDirectory>();
   }
@@ -181,6 +182,7 @@ class IvfTest : public ::testing::Test {
 
   const vectron::testing::TempDir dir_;
   const std::shared_ptr<MapSource> source_ = std::make_shared<MapSource>();
+  const std::shared_ptr<PageCache> cache_ = std::make_shared<PageCache>(1 << 20);
   Metric metric_ = Metric::kL2;
   LiveNumbers live_;
   IvfEdits edits_;
@@ -483,6 +485,43 @@ TEST_F(IvfTest, FilesHoldLittleGarbageAndNoneAfterErasure) {
   EXPECT_LT(bytes_per_code(), 1.1 * code_bytes);
   const std::filesystem::directory_iterator files(dir_.path());
   EXPECT_EQ(std::distance(begin(files), end(files)), saved_.size());
+}
+
+TEST_F(IvfTest, ListsWhoseNewestMembersAreDeletedDoNotHideOthersInTheCache) {
+  Create(Metric::kL2, 32);
+  const Vectors vectors = testing::ClusteredVectors(3'300, 32, 1);
+  Insert({vectors.begin(), vectors.begin() + 3'000});
+  Checkpoint();
+  // Small files are merged, and that rewrites only the ends of the lists.
+  for (auto next = vectors.begin() + 3'000; next != vectors.end(); next += 2) {
+    Insert({next, next + 2});
+    Checkpoint();
+  }
+  Delete([](Number number) { return number > 3'000 && number % 3 != 0; });
+  Clean(Cleanup::kFiles);
+  Checkpoint();
+  updater_ = IvfUpdater::Open(options_, saved_, &edits_).value();
+
+  const auto tree = updater_->Snapshot();
+  std::vector<IvfChunkRef> refs;
+  for (std::vector<IvfNodeId> pending = {tree->root()}; !pending.empty();) {
+    const IvfNode& node = tree->node(pending.back());
+    pending.pop_back();
+    if (node.level == 0) AppendChunkRefs(node, &refs);
+    for (size_t i = 0; node.level > 0 && i < node.members.size(); ++i)
+      pending.push_back(node.members[i].node());
+  }
+  const auto count_of = [](const IvfChunkRef& ref) { return ref.node->chunks[ref.chunk].count; };
+  ASSERT_GT(std::count_if(refs.begin(), refs.end(), std::not_fn(count_of)), 10);
+  for (const IvfChunkRef& ref : refs) {
+    const auto codes = ReadChunks(tree->context(), *source_, {&ref, 1}, Caching::kFill).value();
+    ASSERT_EQ(CodeCountOf(tree->space(), codes[0]), count_of(ref));
+  }
+  NumberSet selected;
+  for (Number number = 3; number <= vectors.size(); number += 3) selected.Add(number);
+  const Vectors queries(vectors.end() - 50, vectors.end());
+  EXPECT_GE(Recall(queries, 64), 0.98);
+  EXPECT_GE(Recall(queries, 64, &selected), 0.98);
 }
 
 TEST_F(IvfTest, NoCentroidResemblesAnErasedVector) {
