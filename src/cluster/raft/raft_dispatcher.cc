@@ -24,6 +24,9 @@ void RaftDispatcher::Deliver(NodeId from, std::vector<consensus::GroupMessage> m
   live_peers_.insert(from);
   // `messages` is empty if only a fragment of a large message has arrived. Call the receiver
   // anyway, because the fragment shows that the peer is alive.
+  //
+  // The receiver may send replies, on this thread and under this lock. Sending therefore must not
+  // write to the socket itself, because a failed write calls OnStreamBroken.
   if (receiver_ != nullptr) receiver_->OnMessages(from, std::move(messages));
 }
 
