@@ -7,14 +7,19 @@ import statistics
 from bench import replication
 from bench.harness import measures, rest
 from bench.harness.reporting import Row, at_least, print_status, report
-from bench.replication import SEARCH, UPSERT
+from bench.replication import EVENTUAL_SEARCH, SEARCH, UPSERT
 from vectron_tools import local_cluster
 
 LAYOUTS = "1x1,3x1,7x1r,3x3,9x9"
 CLIENTS_PER_NODE = 8
 REQUESTS_PER_NODE = 1_500
 # By workload: the layout to compare with, and the goals for the others.
-GOALS = {SEARCH: ("1x1", {"3x1": 2.3, "7x1r": 5}), UPSERT: ("3x3", {"9x9": 2.5})}
+GOALS = {
+    SEARCH: ("1x1", {"3x1": 2.3, "7x1r": 5}),
+    # These need no messages between nodes, so they show what the nodes lose by sharing a machine.
+    EVENTUAL_SEARCH: ("1x1", {}),
+    UPSERT: ("3x3", {"9x9": 2.5}),
+}
 
 
 def busiest_cpu_us(cluster, requests):

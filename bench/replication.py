@@ -26,6 +26,7 @@ REPLICAS_MAX = 3
 UPLOAD_BATCH = 500
 UPSERT_COUNT = 1000  # Distinct upsert requests. They are sent repeatedly.
 SEARCH = "linearizable search, payloads"
+EVENTUAL_SEARCH = "eventual search, payloads"
 UPSERT = "single upsert"
 LOAD = "load and index, per point"
 # Goal for the SEARCH workload: the maximum ratio of its CPU time on three nodes to its CPU time on
@@ -75,7 +76,7 @@ class Bench:
     def __init__(self, arguments, directory):
         self.arguments = arguments
         self.directory = directory
-        self.data = texts.TextDataset(arguments.texts)
+        self.data = texts.TextDataset(arguments.texts, needs_texts=False)
         self.rows = min(arguments.rows or self.data.base.count, self.data.base.count)
         self.uploads = [
             self.upsert(range(first, min(first + UPLOAD_BATCH, self.rows)))
@@ -86,7 +87,7 @@ class Bench:
             SEARCH: self.searches("linearizable", with_payload=True),
             "linearizable search, ids only": self.searches("linearizable", with_payload=False),
             "filtered search, payloads": self.searches("linearizable", True, is_filtered=True),
-            "eventual search, payloads": self.searches("eventual", with_payload=True),
+            EVENTUAL_SEARCH: self.searches("eventual", with_payload=True),
             "eventual search, ids only": self.searches("eventual", with_payload=False),
             UPSERT: [self.upsert([row]) for row in range(min(UPSERT_COUNT, self.rows))],
         }
@@ -153,8 +154,9 @@ class Bench:
 
     def load_collection(self, cluster, layout):
         replicas = min(layout.nodes, REPLICAS_MAX)
+        distance = "Cosine" if self.data.has_texts else "Euclid"
         settings = {
-            "vectors": {"size": self.data.base.dimension, "distance": "Cosine"},
+            "vectors": {"size": self.data.base.dimension, "distance": distance},
             "shard_number": layout.shards,
             "replication_factor": replicas,
             **({"read_replicas": "all"} if layout.has_read_replicas else {}),
@@ -242,7 +244,7 @@ def parse_layout(text):
 
 def parse_arguments(name="replication", description=__doc__, **defaults):
     parser = make_parser(name, description)
-    parser.add_argument("texts", type=pathlib.Path, help="text data set (see bench/README.md)")
+    parser.add_argument("texts", type=pathlib.Path, help="data set (see bench/README.md)")
     parser.add_argument("--binary", action="append", help="give it twice to compare two builds")
     parser.add_argument(
         "--layouts",

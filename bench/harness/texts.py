@@ -10,17 +10,25 @@ SCORE_TOLERANCE = 2e-6
 
 
 class TextDataset:
-    """Base vectors with payloads, and query vectors with filters and ground truth."""
+    """Base vectors with payloads, and query vectors with filters and ground truth.
 
-    def __init__(self, directory):
+    Unless `needs_texts`, a directory may have only vectors. Payloads and filters are then empty.
+    """
+
+    def __init__(self, directory, needs_texts=True):
         data = texmex.find_texmex(directory)
         self.name = data.name
         self.base = texmex.VectorReader(data.base)
-        with open(data.base.with_name("payloads.jsonl"), encoding="utf-8") as file:
-            self.payloads = [json.loads(line) for line in file]
-        with open(data.base.with_name("queries.jsonl"), encoding="utf-8") as file:
-            self.queries = [json.loads(line) for line in file]
         reader = texmex.VectorReader(data.queries)
+        self.has_texts = needs_texts or data.base.with_name("payloads.jsonl").exists()
+        if self.has_texts:
+            with open(data.base.with_name("payloads.jsonl"), encoding="utf-8") as file:
+                self.payloads = [json.loads(line) for line in file]
+            with open(data.base.with_name("queries.jsonl"), encoding="utf-8") as file:
+                self.queries = [json.loads(line) for line in file]
+        else:
+            self.payloads = [{}] * self.base.count
+            self.queries = [{"filter": {}} for _ in range(reader.count)]
         if (len(self.payloads), len(self.queries)) != (self.base.count, reader.count):
             raise BenchError(
                 f"{directory}: expected one payload per base vector and one query per query vector"
