@@ -49,6 +49,7 @@ inline constexpr Feature kDirectTransfers{3, "transfers between workers and back
 inline constexpr Feature kAutoQuantization{3, "automatic quantization"};
 inline constexpr Feature kChangeFeed{3, "the change feed"};
 inline constexpr Feature kStandby{3, "a standby"};
+inline constexpr Feature kIvfEdits{3, "payload edits in IVF files"};
 inline constexpr Feature kEmptiedSources{2, "recovery of a lost source of a resharding"};
 
 // Use this to choose between an old and a new format or behavior.

@@ -13,10 +13,6 @@
 namespace vectron::index {
 namespace {
 
-// Release 2.0 cannot read a file with edits or member lists. Without this feature, the vector of an
-// edited point is inserted again.
-constexpr Feature kIvfEdits{3, "payload edits in IVF files"};
-
 // A batch of the queue has at most this many vectors.
 constexpr size_t kBatchVectorsMax = 256;
 // A search compares this many bytes of queued vectors in about half a millisecond.
@@ -99,6 +95,7 @@ Status IvfIndex::Load(std::shared_ptr<const FieldVectors> vectors, const LiveNum
 Status IvfIndex::Add(PointReader* point) {
   const size_t field_number = definition().field_number();
   if (!point->HasVector(field_number)) return OkStatus();
+  // Release 2.0 cannot read a file with edits, so beside it, the vector is inserted again.
   if (point->ChangeOf(field_number) != PointReader::VectorChange::kUnknown &&
       context_->MayWrite(kIvfEdits)) {
     edited_.emplace_back(point->previous_number(), point->number());
