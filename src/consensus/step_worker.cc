@@ -55,31 +55,44 @@ TimePoint StepWorker::NextRoundTime() const {
   return has_reads ? std::min(next_round_, next_read_batch_) : next_round_;
 }
 
-template <typename Change>
-void StepWorker::Update(const Change& change) {
-  {
-    MutexLock lock(mutex_);
-    change();
-    if (!wake_time_.has_value() || std::max(NextRoundTime(), burst_end_) >= *wake_time_) return;
-    wake_time_.reset();
+// Locks the worker's `mutex_`. At the end, wakes its thread if that would now sleep too long.
+class ABSL_SCOPED_LOCKABLE StepWorker::InboxLock {
+ public:
+  explicit InboxLock(StepWorker* worker) ABSL_EXCLUSIVE_LOCK_FUNCTION(worker->mutex_)
+      : worker_(worker) {
+    worker->mutex_.Lock();
   }
+  ~InboxLock() ABSL_UNLOCK_FUNCTION() { worker_->UnlockAndWakeIfDue(); }
+  InboxLock(const InboxLock&) = delete;
+  InboxLock& operator=(const InboxLock&) = delete;
+
+ private:
+  StepWorker* const worker_;
+};
+
+void StepWorker::UnlockAndWakeIfDue() {
+  const bool is_due = wake_time_.has_value() && std::max(NextRoundTime(), burst_end_) < *wake_time_;
+  if (is_due) wake_time_.reset();
+  mutex_.Unlock();
   // If the lock were still held, the woken thread would at once have to wait for it.
-  wake_.NotifyOne();
+  if (is_due) wake_.NotifyOne();
 }
 
 void StepWorker::Add(std::unique_ptr<Group> group) {
-  Update([&] { inbox_.added.push_back(std::move(group)); });
+  const InboxLock lock(this);
+  inbox_.added.push_back(std::move(group));
 }
 
 void StepWorker::Remove(std::shared_ptr<Replica> replica, std::function<void()> done) {
-  Update([&] { inbox_.removed.push_back({std::move(replica), std::move(done)}); });
+  const InboxLock lock(this);
+  inbox_.removed.push_back({std::move(replica), std::move(done)});
 }
 
 void StepWorker::Post(std::shared_ptr<Replica> replica, Action action) {
-  Update([&] {
-    // If the action is dropped here, the destructor of the Waiter that it holds fails the request.
-    if (!closed_) inbox_.items.push_back({std::move(replica), NodeId(), 0, std::move(action)});
-  });
+  const InboxLock lock(this);
+  // If the action is dropped here, the destructor of the Waiter that it holds fails the request.
+  if (closed_) return;
+  inbox_.items.push_back({std::move(replica), NodeId(), 0, std::move(action)});
 }
 
 void StepWorker::PostMessage(std::shared_ptr<Replica> replica, NodeId from, size_t bytes,
@@ -107,29 +120,33 @@ void StepWorker::HandleMessages() {
     if (inbox.has_value()) RunRoundWith(*std::move(inbox));
     round_mutex_.Unlock();
   }
-  Update([] {});
+  mutex_.Lock();
+  UnlockAndWakeIfDue();
 }
 
 void StepWorker::PostRead(std::shared_ptr<Replica> replica, WaiterPtr<LogIndex> waiter) {
-  Update([&] {
-    if (!closed_) inbox_.reads.push_back({std::move(replica), std::move(waiter)});
-  });
+  const InboxLock lock(this);
+  if (closed_) return;
+  inbox_.reads.push_back({std::move(replica), std::move(waiter)});
 }
 
 void StepWorker::PostPeerLost(NodeId peer) {
-  Update([&] {
-    // Drop the queued messages from this peer. If it was a leader and has crashed, a heartbeat that
-    // it sent earlier would reset the election timer and delay the failover.
-    for (const Item& item : inbox_.items) {
-      if (item.from == peer) inbox_.message_bytes -= item.bytes;
-    }
-    std::erase_if(inbox_.items, [peer](const Item& item) { return item.from == peer; });
-    inbox_.lost_peers.push_back(peer);
+  const InboxLock lock(this);
+  // Drop the queued messages from this peer. If it was a leader and has crashed, a heartbeat that
+  // it sent earlier would reset the election timer and delay the failover.
+  size_t dropped_bytes = 0;
+  std::erase_if(inbox_.items, [&](const Item& item) {
+    if (item.from != peer) return false;
+    dropped_bytes += item.bytes;
+    return true;
   });
+  inbox_.message_bytes -= dropped_bytes;
+  inbox_.lost_peers.push_back(peer);
 }
 
 void StepWorker::PostPeerRecovered(NodeId peer) {
-  Update([&] { inbox_.recovered_peers.push_back(peer); });
+  const InboxLock lock(this);
+  inbox_.recovered_peers.push_back(peer);
 }
 
 void StepWorker::Wake() {

@@ -70,6 +70,7 @@ class StepWorker {
   void CloseAll(const Status& error);
 
  private:
+  class InboxLock;
   struct Item {
     std::shared_ptr<Replica> replica;
     NodeId from;  // 0 if the item is not a peer message.
@@ -102,9 +103,7 @@ class StepWorker {
 
   // Returns when the next round is due, unless there is a burst.
   TimePoint NextRoundTime() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Calls `change` under `mutex_`, and wakes the worker's thread if it would now sleep too long.
-  template <typename Change>
-  void Update(const Change& change);
+  void UnlockAndWakeIfDue() ABSL_UNLOCK_FUNCTION(mutex_);
   bool RunRoundWith(Inbox inbox);
   void Deliver(Inbox inbox, RoundContext* round);
   void TickIfDue(RoundContext* round);
