@@ -239,7 +239,7 @@ def _settings(arguments, profile, data, systems):
         "machine": describe_machine(),
         "external": sorted(arguments.address),
         "quantized": arguments.quantize,
-        # A run may be resumed with more patience.
+        # The timeouts are left out, so that a run can be resumed with longer ones.
         **{
             name: value
             for name, value in dataclasses.asdict(profile).items()

@@ -149,7 +149,7 @@ class Runner:
             with _watchdog(lambda: self._find_problem(min(deadline, expiry))):
                 result = self._measure(cell, attempt)
         except _Abort:
-            # A load that is under way, on servers that are alive, is slow rather than broken.
+            # If the load has started and all servers are running, a timeout means "too slow".
             is_working = self._driver and not self._find_problem()
             if cell.is_in_grid and is_working and time.monotonic() > expiry:
                 raise _TooSlow(f"not indexed after {timeout_s:,g} s") from None
