@@ -54,7 +54,13 @@ def test_publishing_a_run_changes_only_its_own_ratios(tmp_path, capsys):
     title = "Seconds to load and index, one node"
     [before] = rows((ROOT / "README.md").read_text(), title)
     assert rows(readme, title) == [[*before[:2], "3× (9,000 / 3,000) |"]]
-    assert "3× (9,000 / 3,000)" in page.split("### Where Vectron loses")[1].split("###")[0]
+    losses = page.split("### Where Vectron loses")[1].split("###")[0]
+    assert "3× (9,000 / 3,000)" in losses
+    [won] = rows(readme, "Steps to grow from three nodes to five")
+    assert all(cell.startswith("**") for cell in won) and "steps to" not in losses.lower()
+    # The copied plot is replaced by the one that `skip_drawing` yields.
+    assert "(comparison/ingestion.png)" in page
+    assert (tmp_path / "docs/comparison/ingestion.png").read_bytes() == b""
     assert page.endswith("Closing words.") and "| 9,000 |" in appendix
 
 
