@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include <functional>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -265,6 +266,58 @@ TEST_F(LogEndTest, PowerLossIsARebootWhileTheLogIsOpen) {
   store_->MarkComplete(kGroup);
   store_->Close();
   EXPECT_FALSE(has_lost_power_in("fourth"));
+}
+
+// The replicas of a dropped collection do not run, so their peers never answer.
+TEST_F(LogEndTest, GroupThatStaysInDoubtDoesNotAffectTheOthers) {
+  constexpr GroupId kStopped{4};
+  const auto is_in_doubt = [this](GroupId group) {
+    const GroupLogState state = *store_->GetState(group);
+    return state.is_torn || state.has_lost_power;
+  };
+  const std::map<std::string, std::function<void()>> faults_by_marker = {
+      {"/log/OPEN-first", [this] { disk_.SetBootId(disk_.BootId() + "+"); }},
+      {"/log/TORN",
+       [this] {
+         disk_.Overwrite(Segments().back(), disk_.SizeOf(Segments().back()), std::string(64, '\0'));
+       }},
+  };
+  for (const auto& [marker, fault] : faults_by_marker) {
+    SCOPED_TRACE(marker);
+    disk_.Restore({});
+    disk_.SetBootId("first");
+    options_.segment_bytes = 1 << 20;
+    ASSERT_TRUE(TryOpen().ok());
+    LogBatch batch;
+    batch.SetMembership(kStopped, LogIndex(), "members");
+    ASSERT_TRUE(store_->Write(batch).ok());
+    ASSERT_TRUE(TryAppend(1).ok());
+    fault();
+    ASSERT_TRUE(TryOpen().ok());
+    EXPECT_TRUE(is_in_doubt(kGroup));
+    store_->MarkComplete(kGroup);
+    ASSERT_TRUE(TryAppend(2).ok());
+
+    ASSERT_TRUE(TryOpen().ok());
+    EXPECT_FALSE(is_in_doubt(kGroup));
+    EXPECT_TRUE(is_in_doubt(kStopped));
+    const FakeLogFileSystem::Image image = disk_.Copy();
+
+    disk_.FlipBit(marker, disk_.SizeOf(marker) - 8);
+    ASSERT_TRUE(TryOpen().ok());
+    EXPECT_TRUE(is_in_doubt(kGroup) && is_in_doubt(kStopped)) << "a damaged marker means all";
+
+    disk_.Restore(image);
+    fault();
+    ASSERT_TRUE(TryOpen().ok());
+    EXPECT_TRUE(is_in_doubt(kGroup)) << "the same fault again";
+
+    store_->MarkComplete(kGroup);
+    LogBatch destroy;
+    destroy.Destroy(kStopped);
+    ASSERT_TRUE(store_->Write(destroy).ok());
+    EXPECT_THAT(disk_.Files(), ::testing::Not(Contains(marker)));
+  }
 }
 
 TEST_F(LogEndTest, ScrubFindsDamageWhileTheLogIsOpen) {

@@ -19,7 +19,6 @@ constexpr int kCopiedSegmentsMax = 4;
 constexpr uint64_t kPurgeStepBytes = 4 << 20;
 
 constexpr std::string_view kSuffix = ".log";
-constexpr std::string_view kOpenMarkerPrefix = "OPEN-";
 // The unit of atomic disk writes.
 constexpr size_t kSectorBytes = 512;
 
@@ -93,7 +92,7 @@ std::string DescribeCorruptBlock(std::string_view payload) {
 }  // namespace
 
 LogStore::LogStore(const Options& options, LogFileSystem* file_system)
-    : options_(options), file_system_(file_system) {}
+    : options_(options), file_system_(file_system), markers_(options.dir, file_system) {}
 
 std::string LogStore::PathOf(uint64_t segment) const {
   return fmt::format("{}/{:016x}.log", options_.dir, segment);
@@ -143,7 +142,7 @@ Status LogStore::Recover() {
     VECTRON_RETURN_IF_ERROR(RecoverSegment(ids[i], i + 1 == ids.size()));
   }
   VECTRON_RETURN_IF_ERROR(VerifyGroups());
-  VECTRON_RETURN_IF_ERROR(LoadMarkers());
+  VECTRON_RETURN_IF_ERROR(OpenMarkers());
   {
     MutexLock lock(mutex_);
     if (!segments_.empty()) current_file_ = segments_.rbegin()->second.file;
@@ -154,56 +153,21 @@ Status LogStore::Recover() {
   return StartIncarnation();
 }
 
-std::string LogStore::OpenMarkerPath() const {
-  return fmt::format("{}/{}{}", options_.dir, kOpenMarkerPrefix, file_system_->BootId());
-}
-
-Status LogStore::LoadMarkers() {
-  VECTRON_ASSIGN_OR_RETURN(const std::vector<std::string> names, file_system_->List(options_.dir));
-  bool has_lost_power = false;
-  for (const std::string& name : names) {
-    const std::string path = fmt::format("{}/{}", options_.dir, name);
-    const bool is_from_earlier_boot =
-        name.starts_with(kOpenMarkerPrefix) && path != OpenMarkerPath();
-    if (is_from_earlier_boot || path == TornMarkerPath()) markers_.insert(path);
-    has_lost_power |= is_from_earlier_boot;
-  }
-  if (has_lost_power) {
+Status LogStore::OpenMarkers() {
+  const std::vector<GroupId> groups = Groups();
+  VECTRON_RETURN_IF_ERROR(markers_.Open(groups));
+  const auto has_lost_power = [this](GroupId group) { return markers_.HasLostPower(group); };
+  if (const auto count = std::count_if(groups.begin(), groups.end(), has_lost_power)) {
     VECTRON_LOG_WARN(
-        "raft log {}: the machine restarted while the log was open. Replicas with peers will wait "
-        "up to {} minutes for a leader or enough of those peers to show that no acknowledged write "
-        "is missing, before they vote again",
-        options_.dir, kPowerLossWait.count());
+        "raft log {}: the machine restarted while the log was open, which still affects {} of {} "
+        "replicas. Those with peers will wait up to {} minutes for a leader or enough of those "
+        "peers to show that no acknowledged write is missing, before they vote again",
+        options_.dir, count, groups.size(), kPowerLossWait.count());
   }
-  {
-    MutexLock lock(mutex_);
-    for (auto& [group, log] : groups_) {
-      log.is_torn = markers_.contains(TornMarkerPath());
-      log.has_lost_power = has_lost_power;
-    }
-  }
-  Status marked = file_system_->Open(OpenMarkerPath()).status();
-  if (marked.ok()) marked = file_system_->SyncDir(options_.dir);
-  // Startup must succeed on a full disk.
-  return ReasonOf(marked) == Reason::kDiskFull ? OkStatus() : marked;
+  return OkStatus();
 }
 
-void LogStore::MarkComplete(GroupId group) {
-  MutexLock lock(mutex_);
-  const auto it = groups_.find(group);
-  if (it != groups_.end()) it->second.is_torn = it->second.has_lost_power = false;
-}
-
-void LogStore::RemoveUnneededMarkers() {
-  if (markers_.empty()) return;
-  {
-    MutexLock lock(mutex_);
-    for (const auto& [group, log] : groups_) {
-      if (log.is_torn || log.has_lost_power) return;
-    }
-  }
-  std::erase_if(markers_, [this](const auto& path) { return file_system_->Remove(path).ok(); });
-}
+void LogStore::MarkComplete(GroupId group) { markers_.Clear(group); }
 
 Status LogStore::StartIncarnation() {
   // The incarnation number must increase each time the log is opened. Use the next record's
@@ -399,10 +363,7 @@ Status LogStore::RecoverTail(uint64_t id, const LogFile& file, uint64_t offset, 
     }
     return DropSegment(id, end, what);
   }
-  markers_.insert(TornMarkerPath());
-  const Status marked = file_system_->Replace(TornMarkerPath(), "");
-  // Startup must succeed on a full disk.
-  if (ReasonOf(marked) != Reason::kDiskFull) VECTRON_RETURN_IF_ERROR(marked);
+  VECTRON_RETURN_IF_ERROR(markers_.MarkTorn());
   XorScramble(id, offset, rest.data(), rest.size());
   const std::string copy = SaveDroppedBytes(id, rest);
   VECTRON_LOG_WARN(
@@ -509,8 +470,8 @@ std::optional<GroupLogState> LogStore::GetState(GroupId group) const {
   state.conf_changes.assign(log.conf_changes.begin(), log.conf_changes.end());
   state.pending_snapshot = log.pending_snapshot;
   state.bytes = log.bytes;
-  state.is_torn = log.is_torn;
-  state.has_lost_power = log.has_lost_power;
+  state.is_torn = markers_.IsTorn(group);
+  state.has_lost_power = markers_.HasLostPower(group);
   return state;
 }
 
@@ -552,6 +513,7 @@ Status LogStore::ApplyOp(const LogOpView& op, Location location) {
     if (it == groups_.end()) return OkStatus();
     TruncateSuffix(LogIndex(), &it->second);
     groups_.erase(it);
+    markers_.Clear(op.group);
     group_count_.store(groups_.size(), std::memory_order_relaxed);
     return OkStatus();
   }
@@ -714,7 +676,7 @@ Status LogStore::Write(const LogBatch& batch) {
     DeleteDeadSegments().IgnoreError();
   }
   RenewHeadroom();
-  RemoveUnneededMarkers();
+  markers_.Save();
   return OkStatus();
 }
 
@@ -1002,9 +964,8 @@ Status LogStore::ScrubSegmentStart(uint64_t id, const LogFile& file) const {
 
 void LogStore::Close() {
   if (!permanent_error_.ok() || current_file_ == nullptr) return;
-  RemoveUnneededMarkers();
   Status status = AdvanceWatermark();
-  if (status.ok()) status = file_system_->Remove(OpenMarkerPath());
+  if (status.ok()) status = markers_.Close();
   if (!status.ok()) VECTRON_LOG_WARN("{}", std::string(status.message()));
 }
 

@@ -20,6 +20,7 @@
 #include "base/mutex.h"
 #include "consensus/log/durable_watermark.h"
 #include "consensus/log/log_file.h"
+#include "consensus/log/log_markers.h"
 #include "consensus/log/log_record.h"
 #include "consensus/raft_types.h"
 
@@ -97,8 +98,7 @@ class LogStore {
   size_t GroupCount() const { return group_count_.load(std::memory_order_relaxed); }
   // Returns nullopt if the group is not in the log.
   std::optional<GroupLogState> GetState(GroupId group) const;
-  // Clears GroupLogState::is_torn and has_lost_power. Until they are clear for all groups, a
-  // restart sets them again.
+  // Clears GroupLogState::is_torn and has_lost_power. The next Write or Close makes that durable.
   void MarkComplete(GroupId group);
   // Bytes of the group's live entries.
   uint64_t GroupBytes(GroupId group) const;
@@ -173,8 +173,6 @@ class LogStore {
     uint64_t bytes = 0;  // Total size of `chunks`.
     std::set<LogIndex> conf_changes;
     std::optional<PendingSnapshot> pending_snapshot;
-    bool is_torn = false;
-    bool has_lost_power = false;
 
     LogIndex last_index() const { return chunks.empty() ? truncated_index : chunks.back().last; }
   };
@@ -216,13 +214,7 @@ class LogStore {
   // invalid record is then corrupt, not a torn write.
   bool HasRecordWrittenAfterSync(uint64_t id, std::string_view bytes) const;
   Status VerifyGroups() const;
-  // Two kinds of empty files mark a log whose end is in doubt. One is created before a torn tail is
-  // dropped. The other exists while the log is open, and has the boot id in its name, so one from
-  // an earlier boot shows a power loss. They are removed once every group is known to be complete.
-  std::string TornMarkerPath() const { return options_.dir + "/TORN"; }
-  std::string OpenMarkerPath() const;
-  Status LoadMarkers();
-  void RemoveUnneededMarkers();
+  Status OpenMarkers();
   // For OpenDamaged. Adds the segment's intact records to the in-memory index.
   void RecoverIntactRecords(uint64_t id);
   // Checks that the segment's file exists and that its header is intact.
@@ -270,11 +262,11 @@ class LogStore {
   const Options options_;
   LogFileSystem* const file_system_;
   uint64_t incarnation_ = 0;
+  LogMarkers markers_;
 
   // Accessed only by the writer thread.
   uint64_t next_sequence_ = 1;
-  std::set<std::string> markers_;  // Paths of the markers that put the end of the log in doubt.
-  uint32_t unsynced_count_ = 0;    // Records written since the last sync.
+  uint32_t unsynced_count_ = 0;  // Records written since the last sync.
   std::shared_ptr<LogFile> current_file_;
   uint64_t headroom_end_ = 0;             // The offset up to which current_file_ is preallocated.
   std::optional<LogPosition> watermark_;  // As of Open or the last AdvanceWatermark.
