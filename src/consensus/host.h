@@ -117,8 +117,7 @@ struct UnreachablePeer {
 
 struct HostOptions {
   NodeId self;
-  std::string dir;            // Log directory.
-  int step_thread_count = 1;  // Number of step workers, the threads that drive the Raft groups.
+  std::string dir;  // Log directory.
   int apply_thread_count = 1;
   std::chrono::milliseconds tick{10};
   std::chrono::milliseconds heartbeat{50};

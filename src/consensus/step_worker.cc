@@ -40,7 +40,7 @@ StepWorker::StepWorker(const GroupServices& services, LogWriter* log_writer,
   if (metrics != nullptr) {
     rounds_ = &prometheus::BuildCounter()
                    .Name("vectron_raft_rounds_total")
-                   .Help("Rounds run by the Raft step workers")
+                   .Help("Rounds run by the Raft step worker")
                    .Register(*metrics)
                    .Add({});
   }
