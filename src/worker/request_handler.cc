@@ -730,14 +730,14 @@ std::optional<StatusOr<Response>> RequestHandler::TryRead(const cluster::ReadOpt
 
 template <typename Call, typename Run>
 void RequestHandler::Enqueue(const std::shared_ptr<Call>& call, const Run& run, bool is_small) {
+  if (!is_small || call->thread == nullptr) return Submit(call, run, is_small);
   auto step = [self = shared_from_this(), call, run] {
     if (call->speculation && call->speculation->has_run) return self->Conclude(call, run);
     const FairExecutor::Slot slot = self->TryAcquireSlot(*call->hosted, call->request);
     slot ? self->RunAndRespond(call, run, /*is_small=*/true)
          : self->Submit(call, run, /*is_small=*/true);
   };
-  if (!is_small || call->thread == nullptr || !call->thread->Post(std::move(step)))
-    Submit(call, run, is_small);
+  if (!call->thread->Post(std::move(step))) Submit(call, run, is_small);
 }
 
 template <typename Call, typename Run>
