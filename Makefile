@@ -211,7 +211,7 @@ compare-passages: $(if $(VECTRON),,build-optimized) ## compare on wide embedding
 	@scripts/install-deps compare
 	@scripts/compare-environment "$(COMPARE_TOOLS)"
 	@$(COMPARE_RUN) kernel_chunks "$(or $(DATA),build/kernel-chunks)" --rows $(or $(ROWS),300000) \
-	  --phases load,search,restart,limit --memory-limits 25% --recall 0.95 \
+	  --phases load,search,restart,limit --memory-limits 25% --recall 0.95 --attempts 3 \
 	  --lancedb --milvus "$(COMPARE_TOOLS)" \
 	  --binary "$(or $(VECTRON),$(OPTIMIZED))" $(if $(WEAVIATE),--weaviate "$(WEAVIATE)") \
 	  $(if $(QDRANT),--qdrant "$(QDRANT)") $(ARGS)

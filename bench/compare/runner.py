@@ -16,9 +16,9 @@ import traceback
 
 from tqdm import tqdm
 
-from bench.harness import BenchError, MissingDependency
+from bench.harness import BenchError, MissingDependency, disturbance
 
-from . import disturbance, drivers
+from . import drivers
 from .experiments import elasticity, faults, ingestion, operations, search
 from .results import FINISHED
 from .util import wait_for

@@ -162,6 +162,12 @@ def parse_arguments(argv):
     )
     add("--queries", type=positive, default=200, help="searches per kind and round (%(default)s)")
     add("--rounds", type=positive, default=3, help="rounds of searches (%(default)s)")
+    add(
+        "--attempts",
+        type=positive,
+        default=1,
+        help="tries to load or search without other work on the machine; 1 accepts any (%(default)s)",
+    )
     add("--trickle-seconds", type=positive, default=480, help="one edit each (%(default)s)")
     add(
         "--memory-limits",

@@ -12,8 +12,17 @@ import threading
 import time
 import zlib
 
-from bench.harness import BenchError, K, MissingDependency, RequestError, load, measures
+from bench.harness import (
+    BenchError,
+    K,
+    MissingDependency,
+    RequestError,
+    disturbance,
+    load,
+    measures,
+)
 from bench.harness.reporting import EXPECTED_ERRORS, print_status
+from bench.harness.usage import Usage
 from vectron_tools.polling import wait_until
 
 from .data import KINDS, Point, Search
@@ -79,6 +88,10 @@ class Day:
         rounded = {k: round(v, 3) if isinstance(v, float) else v for k, v in figures.items()}
         print_status(f"{engine.name}: {step}: {json.dumps(rounded)}")
 
+    def _undisturbed(self, measure):
+        """Returns the "figures" of the first `measure(attempt)` that had the machine to itself."""
+        return disturbance.repeat(measure, self.arguments.attempts, list)["figures"]
+
     def _fill(self, engine, kept_name, fill):
         """Fills the data directory by calling `fill()`, or from the copy that --keep has.
 
@@ -102,18 +115,22 @@ class Day:
             shutil.copytree(engine.data_dir, partial).rename(kept)
 
     def _load(self, engine):
-        def fill():
+        def load_once(attempt):
+            if attempt:
+                shutil.rmtree(engine.data_dir)
             begin = engine.start()
-            with engine.measured() as cost:
+            with Usage([engine.process.pid]) as usage, engine.measured() as cost:
                 engine.load()
                 cost["elapsed_s"] = time.monotonic() - begin
                 engine.optimize()
             cost["memory_bytes"] = engine.memory_bytes()
             self._record(engine, "system", engine.describe())
             engine.stop()
-            self._record(
-                engine, "load", cost | {"disk_bytes": measures.disk_bytes(engine.data_dir)}
-            )
+            cost["disk_bytes"] = measures.disk_bytes(engine.data_dir)
+            return {"figures": cost} | usage.result
+
+        def fill():
+            self._record(engine, "load", self._undisturbed(load_once))
 
         self._fill(engine, f"{self.workload.passages.rows}-passages", fill)
 
@@ -150,7 +167,9 @@ class Day:
             # The first round only warms the caches.
             for number in range(1 + self.arguments.rounds):
                 for engine in measures.alternating(engines, number):
-                    rounds[engine].append(_run_searches(engine, searches, **efforts[engine, kind]))
+                    rounds[engine].append(
+                        self._search_round(engine, searches, efforts[engine, kind])
+                    )
             for engine, (_, *measured) in rounds.items():
                 figures = {key: statistics.median(r[key] for r in measured) for key in measured[0]}
                 if efforts[engine, kind]:
@@ -158,6 +177,14 @@ class Day:
                 self._record(engine, f"search, {kind}", figures)
         for engine in self.engines:
             self._record(engine, "serving", {"memory_bytes": engine.memory_bytes()})
+
+    def _search_round(self, engine, searches, params):
+        def search_once(_attempt):
+            with Usage([engine.process.pid]) as usage:
+                figures = _run_searches(engine, searches, **params)
+            return {"figures": figures} | usage.result
+
+        return self._undisturbed(search_once)
 
     def _recall(self):
         for kind in ("dense", "unrelated"):

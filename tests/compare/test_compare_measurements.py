@@ -13,10 +13,10 @@ import numpy as np
 import psutil
 import pytest
 
-from bench.compare import disturbance, drivers, plan, runner
+from bench.compare import drivers, plan, runner
 from bench.compare.experiments import faults, ingestion, operations, search
 from bench.compare.results import Results, check_complete, combine
-from bench.harness import BenchError, RequestError, dataset, measures
+from bench.harness import BenchError, RequestError, dataset, disturbance, measures
 from bench.harness.load import Load, Sample, summarize
 from bench.harness.usage import CORES, Usage, generator_limited
 from vectron_tools import texmex

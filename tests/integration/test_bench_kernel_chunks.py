@@ -7,13 +7,14 @@ import random
 import shutil
 import string
 import tarfile
+import types
 
 import numpy as np
 import pytest
 
 from bench.compare.report import publish_passages
-from bench.harness import BenchError, MissingDependency, measures
-from bench.kernel_chunks import generate
+from bench.harness import BenchError, MissingDependency, disturbance, measures
+from bench.kernel_chunks import generate, phases
 from bench.kernel_chunks.__main__ import main
 from bench.kernel_chunks.data import KINDS, Passages, Workload
 from vectron_tools import ROOT
@@ -90,8 +91,8 @@ def test_searches_at_a_matched_recall_are_published(bench, tmp_path, monkeypatch
         yield ["sh", "-c", '[ "$0" = find ]'] if mib and mib < 100 else []
 
     monkeypatch.setattr(measures, "memory_cgroup", fatal_below_100_mib)
-    phases = "--phases=load,search,restart,limit", "--memory-limits=25%,100"
-    result = bench(*phases, "--ivf=vectron", "--recall=0.99", "--queries=100")
+    flags = "--phases=load,search,restart,limit", "--memory-limits=25%,100"
+    result = bench(*flags, "--ivf=vectron", "--recall=0.99", "--queries=100")
     ours = result["engines"]["vectron"]
     assert ours["limit 100 MiB"]["recall"] > 0.9 and "exited" in ours["limit 25%"]["failed"]
     assert ours["search, dense"]["recall"] >= 0.99 and ours["search, dense"]["effort"]["hnsw_ef"]
@@ -107,6 +108,20 @@ def test_searches_at_a_matched_recall_are_published(bench, tmp_path, monkeypatch
     assert "| Seconds to load and index | 2 | **1** |" in (tmp_path / "README.md").read_text()
     assert "a quarter of the data | cannot serve | – |" in (tmp_path / "README.md").read_text()
     assert str(tmp_path) not in (tmp_path / "docs/comparison/passages.json").read_text()
+
+
+def test_a_disturbed_load_is_repeated_and_a_run_that_stays_disturbed_fails(bench, monkeypatch):
+    is_busy = iter([True, False, True, True])
+
+    @contextlib.contextmanager
+    def usage(_pids):
+        yield types.SimpleNamespace(result={"machine_busy": next(is_busy)})
+
+    monkeypatch.setattr(phases, "Usage", usage)
+    monkeypatch.setattr(disturbance, "_wait_until_quiet", lambda pids: None)
+    with pytest.raises(SystemExit, match="other work took over"):
+        bench("--phases=load,search", "--attempts=2")
+    assert next(is_busy, None) is None, "two loads and two rounds of searches"
 
 
 def test_recall_counts_only_the_exact_results(data):

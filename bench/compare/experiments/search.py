@@ -6,13 +6,11 @@ import itertools
 import math
 import threading
 
-from bench.harness import BenchError, K, RequestError
+from bench.harness import BenchError, K, RequestError, disturbance
 from bench.harness.load import summarize
 from bench.harness.measures import smallest_ef
 from bench.harness.replay import replay
 from bench.harness.usage import Usage
-
-from .. import disturbance
 
 RATES = (100, 500, 1000)
 RECALL_TARGETS = (0.95, 0.99)
