@@ -7,6 +7,7 @@ indexes, or reject writes. A restart can thus turn one kind of node into the oth
 """
 
 from simulation.clients import Documents
+from simulation.cluster import Node
 from simulation.machine import MEMORY_USED_BYTES
 
 GROWN_BYTES = 2 << 30
@@ -14,19 +15,23 @@ GROWN_BYTES = 2 << 30
 INITIAL_POINT_COUNT = 1_000
 # The percentage of its limit that a node uses. It reclaims from 72 on, and is full at 80.
 ROOMY, TIGHT, FULL = (5, 30), (73, 79), (80, 98)
+JUST_FULL = (81, 84)  # no room for a graph, but enough for an IVF index
 # Like the server's coverage marks, but seen through its API.
 MARKS = ["graph_moved_to_ivf", "ivf_moved_to_graph"]
 
 
-def vary_limits(cluster):
-    """Makes the nodes draw their limits from ranges, so that some are beside each threshold."""
+def vary_limits(cluster, first_level=TIGHT):
+    """Makes the nodes draw their limits from ranges, so that some are beside each threshold.
+
+    The first node draws from `first_level` if it has no limit yet.
+    """
     rng = cluster.world.rng
 
     def draw(node):
         if node.memory_limit_bytes is not None:
             level = rng.choice([ROOMY, TIGHT, TIGHT, FULL])
         else:  # At first, no node is full, and one is sure to replace its graphs.
-            level = TIGHT if node is cluster.nodes[0] else rng.choice([ROOMY, TIGHT])
+            level = first_level if node is cluster.nodes[0] else rng.choice([ROOMY, TIGHT])
         limit_bytes = int(GROWN_BYTES * 100 / rng.uniform(*level))
         cluster.world.log("fault", f"{node.name} starts with a limit of {limit_bytes >> 20} MiB")
         return limit_bytes
@@ -44,9 +49,28 @@ class MemoryPressure:
         self._restorer = None
         self._kinds = {}  # of the index, as each node last reported it
 
+    def check_restart(self):
+        """Makes the data grow while the first node is down, so that it cannot load its graph."""
+        node = self._cluster.nodes[0]
+
+        def restart(level):
+            vary_limits(self._cluster, first_level=level)
+            node.hold(Node.terminate)
+            node.memory_limit_bytes = None
+            node.release(0, lambda: self._use(GROWN_BYTES))
+
+        restart(JUST_FULL)
+        self._world.wait_until(
+            "a full node to search an IVF index",
+            lambda: self._documents.check_graphs(node) and self._read_kind(node) == "ivf",
+        )
+        restart(TIGHT)  # A full node would reject the restore.
+        self._world.wait_until(
+            "a search after the restart", lambda: self._documents.check_graphs(node)
+        )
+
     def check_restore(self):
         """Few restores complete under faults, so call this before anything disturbs the nodes."""
-        self._use(GROWN_BYTES)
         self._world.wait_until("a restore with little memory", lambda: self._restore(1))
 
     def start(self, faults):

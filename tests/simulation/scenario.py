@@ -44,6 +44,7 @@ def run(cluster, check_history):
     stop = Stop(world)
     pressure = memory.MemoryPressure(cluster, documents, stop)
     if varies_memory:
+        pressure.check_restart()
         pressure.check_restore()
 
     def run_client(workload, pause_s):
