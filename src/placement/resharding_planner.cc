@@ -39,9 +39,16 @@ double FullnessOf(const ClusterView& view, Groups shards) {
                   static_cast<double>(sum.disk_bytes) / static_cast<double>(max.disk_bytes));
 }
 
-// Returns the collection's shards. The view lists them in order, followed by the targets.
-Groups ShardsOf(const ClusterView& view, const cluster::CollectionInfo& collection) {
-  return {view.Find(GroupOf(collection.shards.front().id)), collection.shards.size()};
+// Returns the collection's shards in order. During a switch, which cannot be undone, the targets
+// take the place of the sources: gateways may already use them.
+std::vector<Group> ShardsAfterSwitch(const ClusterView& view, cluster::CollectionInfo collection) {
+  if (collection.resharding.has_value() && collection.resharding->is_switching)
+    collection.ReplaceSourcesWithTargets();
+  std::vector<Group> shards;
+  shards.reserve(collection.shards.size());
+  for (const cluster::ShardInfo& shard : collection.shards)
+    shards.push_back(*view.Find(GroupOf(shard.id)));
+  return shards;
 }
 
 HashRange RangeOf(Groups shards) {
@@ -524,7 +531,7 @@ Status CheckShardCountFits(const ClusterView& view, const cluster::CollectionInf
     return InvalidArgument(fmt::format("the workers have memory for at most {} shards", count_max));
   }
   if (shard_count == 0 || shard_count > kShardCountMax) return OkStatus();  // See the catalog.
-  const Groups shards = ShardsOf(view, collection);
+  const std::vector<Group> shards = ShardsAfterSwitch(view, collection);
   const double fullness = FullnessOf(view, shards);
   if (shard_count >= fullness || shard_count >= shards.size()) {
     return collection.config.is_multitenant ? CheckEqualRangesFitTenants(view, shards, shard_count)

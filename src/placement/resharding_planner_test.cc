@@ -3,6 +3,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <numeric>
+
+#include "model/tenant.h"
 #include "placement/catalog_codec.h"
 #include "placement/testing/catalog_fixture.h"
 
@@ -14,14 +17,15 @@ using ::testing::HasSubstr;
 constexpr uint64_t kGiB = uint64_t{1} << 30;
 
 // One collection with one replica per shard, on workers that are as healthy as they report. The
-// data is spread evenly over the hashes.
+// data is spread evenly over the hashes, unless `tenant_` has all of it.
 class ReshardingPlannerTest : public ::testing::Test {
  protected:
   void Create(std::vector<uint64_t> capacities, uint32_t shard_count = 1) {
     capacities_ = std::move(capacities);
     catalog_ = testing::ClusterOf(capacities_.size());
-    Apply(commands::CreateCollection({testing::Config("a", shard_count)},
-                                     std::vector(shard_count, std::vector{NodeId(1)})));
+    CollectionConfig config = testing::Config("a", shard_count);
+    config.is_multitenant = !tenant_.empty();
+    Apply(commands::CreateCollection({config}, std::vector(shard_count, std::vector{NodeId(1)})));
   }
   void Apply(const Command& command) { testing::ApplyOk(command, &catalog_); }
   const cluster::CollectionInfo& collection() const { return catalog_.collections.at("a"); }
@@ -35,6 +39,10 @@ class ReshardingPlannerTest : public ::testing::Test {
     report.stats.shrinkable_index_bytes = can_shrink_ ? report.stats.index_bytes / 10 * 9 : 0;
     report.fence_version = collection().fence_version();
     report.is_warm = true;
+    if (!tenant_.empty()) {
+      const HashRange hashes = TenantRange(tenant_).Intersection(shard.range);
+      report.hash_quantiles = {hashes.first, std::midpoint(hashes.first, hashes.last), hashes.last};
+    }
     if (collection().IsTarget(shard.id)) {
       report.is_filled = collection().resharding->is_switching;
       report.stats.unindexed_vector_count = target_unindexed_count_;
@@ -44,8 +52,8 @@ class ReshardingPlannerTest : public ::testing::Test {
     return report;
   }
 
-  Plan CurrentPlan() const {
-    Liveness liveness(std::chrono::seconds(3));
+  ClusterView CurrentView() {
+    Liveness& liveness = liveness_.emplace(std::chrono::seconds(3));
     TimePoint now;
     for (int second = 0; second < 10; ++second) {
       now += std::chrono::seconds(1);
@@ -61,8 +69,9 @@ class ReshardingPlannerTest : public ::testing::Test {
         liveness.OnHeartbeat(heartbeat, now);
       }
     }
-    return MakePlan(ClusterView(catalog_, liveness, now, {NodeId(1), Term(1)}, {}), {}, {});
+    return ClusterView(catalog_, liveness, now, {NodeId(1), Term(1)}, {});
   }
+  Plan CurrentPlan() { return MakePlan(CurrentView(), {}, {}); }
 
   // Commits the planned steps until there are none. Returns the number of shards.
   size_t Settle() {
@@ -76,6 +85,8 @@ class ReshardingPlannerTest : public ::testing::Test {
   }
 
   Catalog catalog_;
+  std::optional<Liveness> liveness_;  // The latest view points into it.
+  std::string tenant_;
   std::vector<uint64_t> capacities_;
   uint64_t data_bytes_ = 0;
   uint64_t other_bytes_ = 0;  // What else each node has in memory.
@@ -166,6 +177,18 @@ TEST_F(ReshardingPlannerTest, CancellingAbortsOnlyBeforeTheSwitch) {
     for (size_t i = 0; i < step_count; ++i) Apply(commands::UpdateReplicas(CurrentPlan().update));
     Apply(commands::RequestShardCount("a", 0));
     EXPECT_EQ(collection().resharding.has_value(), step_count == 2);
+  }
+}
+
+TEST_F(ReshardingPlannerTest, EqualShardsAreRefusedOnceATenantSwitchesToSeveral) {
+  tenant_ = "large";
+  Create({8 * kGiB});
+  data_bytes_ = 2 * kGiB;
+  for (const std::string_view step : {"begin", "switch", "publish"}) {
+    Apply(commands::UpdateReplicas(CurrentPlan().update));
+    ASSERT_EQ(collection().shards.size(), step == "publish" ? 2u : 1u);
+    const Status status = CheckShardCountFits(CurrentView(), collection(), 16);
+    EXPECT_THAT(status.ToString(), HasSubstr(step == "begin" ? "OK" : "a large tenant")) << step;
   }
 }
 
