@@ -19,6 +19,10 @@ constexpr uint64_t kLogBytesLimitMin = 1 << 20;
 constexpr std::chrono::seconds kFlushRetryInterval{10};
 // Longer than the pauses of a steady workload, whose flushes would otherwise write small files.
 constexpr std::chrono::seconds kQuietTime{15};
+// A group has slowed if its log exceeds both this size and this multiple of its growth in
+// kQuietTime. A steady workload thus causes at most one such flush in eight minutes.
+constexpr uint64_t kSlowedLogBytesMin = 8 << 20;
+constexpr uint64_t kSlowedLogFactor = 32;
 
 }  // namespace
 
@@ -26,10 +30,25 @@ bool LogTruncator::ExceedsRetentionLimit() const {
   return services_->log->GroupBytes(replica_->group()) > kLaggingLogFactor * LogBytesLimit();
 }
 
-void LogTruncator::UpdateQuiet(bool is_hibernated, TimePoint now) {
-  const LogIndex last_index = node_->GetStatus().last_index;
-  if (std::exchange(last_index_, last_index) != last_index) last_index_seen_at_ = now;
+void LogTruncator::ObserveActivity(bool is_hibernated, TimePoint now) {
+  const RawNode::Status status = node_->GetStatus();
+  if (std::exchange(last_index_, status.last_index) != status.last_index) last_index_seen_at_ = now;
   is_quiet_ = is_hibernated && now - last_index_seen_at_ >= kQuietTime;
+
+  const bool was_truncated = status.first_index != sample_.first_index;
+  if (!was_truncated && now - sample_.time < kQuietTime) return;
+  const uint64_t bytes = services_->log->GroupBytes(replica_->group());
+  const uint64_t growth_bytes = bytes - std::min(bytes, sample_.bytes);
+  const bool has_slowed =
+      !was_truncated && bytes > std::max(kSlowedLogBytesMin, kSlowedLogFactor * growth_bytes);
+  slowed_after_ = has_slowed ? sample_.last_index : LogIndex();
+  sample_ = {now, status.first_index, status.last_index, bytes};
+}
+
+bool LogTruncator::AreAllPeersReachable() const {
+  const auto& nodes = node_->membership().nodes;
+  return std::none_of(nodes.begin(), nodes.end(),
+                      [&](const auto& peer) { return peers_->IsUnreachable(peer.first); });
 }
 
 // Returns this group's log size limit. All groups on the node share `log_bytes_total` equally.
@@ -44,11 +63,7 @@ uint64_t LogTruncator::LogBytesLimit() const {
 // kTruncateThresholdEntries.
 uint64_t LogTruncator::FollowerRetainedEntries(uint64_t entries, uint64_t bytes) const {
   // A leader hibernates only when every replica that it can reach has all entries.
-  const auto& nodes = node_->membership().nodes;
-  const auto is_unreachable = [&](const auto& peer) { return peers_->IsUnreachable(peer.first); };
-  if (is_quiet_ && bytes > kLogBytesLimitMin &&
-      std::none_of(nodes.begin(), nodes.end(), is_unreachable))
-    return 0;
+  if (is_quiet_ && bytes > kLogBytesLimitMin && AreAllPeersReachable()) return 0;
   return std::min(kTruncateThresholdEntries, entries * (LogBytesLimit() / 2) / bytes);
 }
 
@@ -67,7 +82,9 @@ LogIndex LogTruncator::TruncationPoint(const RawNode::Status& status, LogIndex d
   // catching up.
   if (!status.is_leader()) {
     const uint64_t keep = status.is_sole_voter ? 0 : FollowerRetainedEntries(entries, bytes);
-    return std::max(std::min(point, requested_truncation_index_),
+    LogIndex unneeded = requested_truncation_index_;
+    if (slowed_after_ > unneeded && AreAllPeersReachable()) unneeded = slowed_after_;
+    return std::max(std::min(point, unneeded),
                     LogIndex(point.value() > keep ? point.value() - keep : 0));
   }
   const uint64_t limit = LogBytesLimit();
@@ -100,8 +117,8 @@ std::optional<LogTruncator::Plan> LogTruncator::MakePlan() const {
 
 void LogTruncator::RequestFlushIfNeeded(const Plan& plan, TimePoint now) {
   const uint64_t limit = is_quiet_ ? std::min(LogBytesLimit(), kLogBytesLimitMin) : LogBytesLimit();
-  const bool is_large =
-      plan.bytes > limit || plan.entries > services_->options->flush_threshold_entries;
+  const bool is_large = plan.bytes > limit || slowed_after_ > plan.durable ||
+                        plan.entries > services_->options->flush_threshold_entries;
   const bool must_free_space = services_->disk_full() && plan.bytes >= kTruncateThresholdBytes;
   if (!is_large && !must_free_space) return;
   // A flush helps only with entries that are applied but not yet durable. Skip it if there are

@@ -21,7 +21,8 @@ namespace vectron::consensus {
 //
 // A group is *quiet* while it is hibernated and has had no new entry for a while, as after a load.
 // It then flushes and gives up all entries that no replica needs, even though it is within its
-// limit.
+// limit. If a few writes follow a load, the group is never quiet, but it has *slowed*: its log is
+// large and has hardly grown for a while. It then does the same with the entries before that time.
 //
 // Invariants:
 // - The truncation point never exceeds the state machine's durable index or the Raft core's
@@ -60,14 +61,23 @@ class LogTruncator {
   bool ExceedsRetentionLimit() const;
 
   // Call before MakePlan.
-  void UpdateQuiet(bool is_hibernated, TimePoint now);
+  void ObserveActivity(bool is_hibernated, TimePoint now);
   // Returns nullopt if the log is empty.
   std::optional<Plan> MakePlan() const;
   // Requests a flush if the log in `plan` is too large and a flush would let it shrink.
   void RequestFlushIfNeeded(const Plan& plan, TimePoint now);
 
  private:
+  // The log at the start of a period in which it has not been truncated.
+  struct LogSample {
+    TimePoint time;
+    LogIndex first_index;
+    LogIndex last_index;
+    uint64_t bytes = 0;
+  };
+
   uint64_t LogBytesLimit() const;
+  bool AreAllPeersReachable() const;
   uint64_t FollowerRetainedEntries(uint64_t entries, uint64_t bytes) const;
   // `entries` and `bytes` give the size of the log, which must not be empty.
   LogIndex TruncationPoint(const RawNode::Status& status, LogIndex durable, uint64_t entries,
@@ -83,10 +93,13 @@ class LogTruncator {
   LogIndex requested_truncation_index_;
   // Durable index and time of the last flush request.
   std::optional<std::pair<LogIndex, TimePoint>> last_flush_request_;
-  // The last index of the log, and when UpdateQuiet first saw it.
+  // The last index of the log, and when ObserveActivity first saw it.
   LogIndex last_index_;
   TimePoint last_index_seen_at_;
   bool is_quiet_ = false;
+  LogSample sample_;
+  // If the group has slowed, the last index from before that. Otherwise 0.
+  LogIndex slowed_after_;
 };
 
 }  // namespace vectron::consensus

@@ -526,6 +526,23 @@ TEST_F(ClusterTest, QuietGroupGivesUpItsLogWithoutWaking) {
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 15); }));
 }
 
+TEST_F(ClusterTest, GroupGivesUpTheLogOfALoadAlthoughWritesContinue) {
+  SimCluster cluster(Nodes(3));
+  const std::string large(200 << 10, 'x');
+  for (int i = 0; i < 50; ++i) {
+    ASSERT_TRUE(cluster.Write(kGroup, fmt::format("{} {}", i, large)).has_value());
+  }
+  for (int i = 0; i < 120; ++i) {
+    ASSERT_TRUE(cluster.Write(kGroup, fmt::format("small {}", i)).has_value());
+    cluster.Run(milliseconds(500));
+  }
+  for (int node = 1; node <= 3; ++node) {
+    EXPECT_LT(cluster.host(node).log().GroupBytes(kGroup), large.size()) << "node " << node;
+    EXPECT_EQ(cluster.machine(node, kGroup).flush_request_count(), 1) << "node " << node;
+    EXPECT_EQ(cluster.machine(node, kGroup).restore_count(), 0) << "node " << node;
+  }
+}
+
 TEST_F(ClusterTest, QuietGroupKeepsItsLogForAReplicaThatIsDown) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
