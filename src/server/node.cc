@@ -607,9 +607,10 @@ void Node::Serve() {
   };
   readiness_checker_ = std::make_unique<ReadinessChecker>(
       identity_.node, config_.roles,
-      ReadinessChecker::Environment{runtime_, [this] { return local_status_->Describe({}); },
-                                    placement_status,
-                                    [this](const auto& probes) { return ProbeReplicas(probes); }});
+      ReadinessChecker::Environment{
+          runtime_, [this] { return local_status_->Describe({}); }, placement_status,
+          [this](const auto& probes) { return ProbeReplicas(probes); },
+          [this](ShardId shard) { return worker_->CheckIndexesFit(shard); }});
 }
 
 std::vector<Status> Node::ProbeReplicas(const std::vector<ReadinessChecker::Probe>& probes) {
@@ -630,7 +631,11 @@ std::vector<Status> Node::ProbeReplicas(const std::vector<ReadinessChecker::Prob
       request.read.deadline = deadline;
       network_->workers()
           ->Find(probe.node)
-          ->Count(std::move(request), [result](const auto& response) {
+          ->Count(std::move(request), [result, probe](const auto& response) {
+            if (probe.needs_indexes && response.ok() && response->stats.indexed_vector_count == 0 &&
+                response->stats.unindexed_vector_count > 0) {
+              return result->set_value(MakeError(Reason::kMemoryFull, "it has no index"));
+            }
             // Count an overloaded worker as healthy. It would also reject requests from other
             // gateways, so reporting this node as not ready would not help clients.
             const bool is_busy = ReasonOf(response.status()) == Reason::kOverloaded;

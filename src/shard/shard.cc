@@ -250,6 +250,20 @@ ShardUsage Shard::usage() const {
   return usage;
 }
 
+Status Shard::CheckIndexesFit() const {
+  const ShardLoader::Current now = loader_->current();
+  if (now.has_indexes()) return OkStatus();
+  const Status last_attempt = loader_->index_load_status();
+  if (ReasonOf(last_attempt) == Reason::kMemoryFull) return last_attempt;
+  // A shard that is too large to be loaded must not look ready until a search finds that out.
+  const MemoryGovernor* const memory = environment_.memory;
+  const uint64_t bytes = now.summary->stats.index_bytes - now.summary->stats.shrinkable_index_bytes;
+  if (memory == nullptr || bytes <= memory->soft_limit_bytes() || memory->Fits(bytes))
+    return OkStatus();
+  return MakeError(Reason::kMemoryFull,
+                   fmt::format("its indexes need {} MiB of memory", bytes >> 20));
+}
+
 Status Shard::CheckWritable(const WriteOp& op) {
   const std::shared_ptr<ShardState> current = loaded_state();
   VECTRON_RETURN_IF_ERROR(current == nullptr
@@ -530,12 +544,9 @@ ShardStats Shard::Stats() const {
     stats.vector_bytes = StoredPart(*loader_, &StoreState::totals).vector_bytes;
     // An index has been declared, and is about to be built.
     if (now.has_changes) stats.unindexed_payload_count = stats.point_count;
-    // A shard that is too large to be loaded must not look ready until a search finds that out.
-    const MemoryGovernor* const memory = environment_.memory;
-    const uint64_t bytes = stats.index_bytes - stats.shrinkable_index_bytes;
-    if (memory != nullptr && bytes > memory->soft_limit_bytes() && !memory->Fits(bytes))
-      stats.unindexed_vector_count = std::exchange(stats.indexed_vector_count, 0);
   }
+  if (!CheckIndexesFit().ok())
+    stats.unindexed_vector_count += std::exchange(stats.indexed_vector_count, 0);
   const ShardDescriptorPtr descriptor =
       now.state != nullptr ? now.state->view()->store->descriptor() : now.summary->descriptor;
   for (size_t i = 0; descriptor != nullptr && i < descriptor->vectors.size(); ++i) {

@@ -155,6 +155,8 @@ class Shard : public consensus::StateMachine {
   // --- Memory ---
 
   ShardUsage usage() const;
+  // Returns MEMORY_FULL if the shard cannot be searched because its indexes do not fit.
+  Status CheckIndexesFit() const;
   // Saves the shard and frees all but its summary. Returns false if it is unloaded already, is in
   // use, has failed, or has indexing to do. Calls must not overlap.
   StatusOr<bool> Unload();

@@ -65,6 +65,7 @@ class WorkerImpl final : public Worker {
     lifecycle_->ServeFromCachedMap(map);
   }
   Status Ready() const override;
+  Status CheckIndexesFit(ShardId shard) const override;
   Status StartupComplete() const override;
   void Stop(Deadline deadline) override {
     Shutdown(deadline, ShardLifecycle::StopMode::kMakeDurable);
@@ -306,8 +307,18 @@ Status WorkerImpl::MembershipStatus() const {
 Status WorkerImpl::Ready() const {
   VECTRON_RETURN_IF_ERROR(MembershipStatus());
   VECTRON_RETURN_IF_ERROR(lifecycle_->Ready());
-  for (const HostedShardPtr& hosted : table_.All()) VECTRON_RETURN_IF_ERROR(CheckServing(*hosted));
+  for (const HostedShardPtr& hosted : table_.All()) {
+    VECTRON_RETURN_IF_ERROR(CheckServing(*hosted));
+    VECTRON_RETURN_IF_ERROR(CheckIndexesFit(hosted->info.id));
+  }
   return lifecycle_->DiskAlarm();
+}
+
+Status WorkerImpl::CheckIndexesFit(ShardId shard) const {
+  const HostedShardPtr hosted = table_.Find(shard);
+  if (hosted == nullptr) return OkStatus();
+  return Annotate(hosted->shard->CheckIndexesFit(),
+                  fmt::format("the replica of shard {} cannot be searched", shard.value()));
 }
 
 Status WorkerImpl::StartupComplete() const {

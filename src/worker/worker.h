@@ -157,6 +157,8 @@ class Worker : public cluster::WorkerApi {
   // Returns OK if all replicas that the latest known map assigns to this node are serving.
   // Otherwise the error describes what is missing.
   virtual Status Ready() const = 0;
+  // Returns MEMORY_FULL if this node has a replica of `shard` whose indexes do not fit.
+  virtual Status CheckIndexesFit(ShardId shard) const = 0;
   // The condition that startup waits for. Like Ready, but ignores conditions that this node cannot
   // resolve alone:
   // - replicas waiting for disk space, which other shards may have to free

@@ -267,6 +267,39 @@ def test_follower_with_less_memory_than_the_leader_stays_within_its_limit(make_c
     assert_stayed_within_limit(small_node)
 
 
+def test_rolling_restart_stops_at_a_node_without_room_for_its_graph(cluster):
+    create(cluster.nodes[0], "big")
+    for batch in range(130):  # 102 MiB
+        assert upsert(cluster.nodes[0], batch)[0] == 200
+    wait_until(lambda: call(cluster.nodes[0], "GET", "big")["status"] == "green", **SLOW)
+
+    def restart_with_less_memory(node):
+        node.stop()
+        node.args.append("--memory-limit-bytes=128MiB")
+        node.spawn()
+        node.wait_ports()
+
+    def wait_for_readiness(node, expected_status):
+        def has_status():
+            status, response = node.http("GET", "/readyz")
+            return status == expected_status and "cannot be searched" in str(response)
+
+        wait_until(has_status, f"status {expected_status} from {node.name}", **SLOW)
+
+    first, *others = cluster.nodes
+    restart_with_less_memory(first)
+    wait_for_readiness(first, 503)
+    # The other node leaves this replica out until it has reconnected.
+    wait_until(lambda: call(others[0], "GET", "big")["indexed_vectors_count"] == 0, "the count")
+    query = {"query": [1] * DIMENSION}
+    assert len(call(others[0], "POST", "big/points/query", query)["points"]) == 10
+    # If the graph fits nowhere, clients must still be able to reach the nodes and delete points.
+    for node in others:
+        restart_with_less_memory(node)
+    for node in cluster.nodes:
+        wait_for_readiness(node, 200)
+
+
 def test_an_idle_node_reclaims_deleted_and_purged_data(make_server):
     delete_node, drop_node = (
         make_server(name="delete_node").start(),

@@ -163,7 +163,11 @@ Status ReadinessChecker::CheckRecovered(const cluster::ClusterStatus& local) {
     if (was_ready_ && !has_leader) continue;
     if (voters.includes_self) {
       if (!voters.has_quorum() || now - last_had_leader > kLeaderlessTimeout) continue;
-      probes.push_back({id, self_, group.epoch().version()});
+      if (const Status searchable = CheckSearchable(group); searchable.ok()) {
+        probes.push_back({id, self_, group.epoch().version()});
+      } else {
+        reasons.emplace_back(searchable.message());
+      }
     } else if (voters.has_quorum()) {
       reasons.push_back(fmt::format("{} is being re-replicated", NameOf(id)));
     } else if (HasReplacedVoter(group, status) &&
@@ -189,6 +193,21 @@ Status ReadinessChecker::CheckRecovered(const cluster::ClusterStatus& local) {
   if (reasons.empty()) return OkStatus();
   return NotReady(fmt::format("recovering, {} of {} groups left; {}", reasons.size(),
                               status.groups().size(), reasons.front()));
+}
+
+Status ReadinessChecker::CheckSearchable(const Group& group) const {
+  const Status status = environment_.check_indexes_fit(ShardId(group.shard_id()));
+  if (status.ok()) return status;
+  std::vector<Probe> probes;
+  for (const Replica& replica : group.replicas()) {
+    const NodeId node(replica.node_id());
+    if (replica.live() && node != self_)
+      probes.push_back({IdOf(group), node, group.epoch().version(), /*needs_indexes=*/true});
+  }
+  // A replica that does not respond may be the last one that can be searched.
+  const auto lacks_indexes = [](const Status& s) { return ReasonOf(s) == Reason::kMemoryFull; };
+  const std::vector<Status> results = environment_.probe(probes);
+  return std::all_of(results.begin(), results.end(), lacks_indexes) ? OkStatus() : status;
 }
 
 Status ReadinessChecker::CheckServing(const cluster::ClusterStatus& local) {

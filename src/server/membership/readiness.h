@@ -16,7 +16,8 @@ namespace vectron::server {
 // Decides what /readyz and the gRPC health service report (ADR 46). A node is ready when
 //
 //   1. it has recovered: every Raft group that existed at the node's startup has as many
-//      up-to-date replicas as it had before the node restarted or lost its disk; and
+//      up-to-date replicas as it had before the node restarted or lost its disk, and the indexes of
+//      this node's replicas fit into its memory; and
 //   2. it can serve: a linearizable read sent from this node succeeds on at least one shard.
 //
 // Both conditions ignore a group that is unavailable to every node. Otherwise one such group would
@@ -28,6 +29,7 @@ class ReadinessChecker {
     GroupId group;
     NodeId node;
     uint64_t range_version = 0;  // The expected version of the shard's hash range.
+    bool needs_indexes = false;  // Fail if another node's replica has vectors, but no index.
 
     bool operator==(const Probe&) const = default;
   };
@@ -41,6 +43,8 @@ class ReadinessChecker {
     std::function<StatusOr<cluster::ClusterStatus>()> placement_status;
     // Runs the probes concurrently; returns one result for each, in order.
     std::function<std::vector<Status>(const std::vector<Probe>&)> probe;
+    // See worker::Worker::CheckIndexesFit.
+    std::function<Status(ShardId)> check_indexes_fit;
   };
 
   // `self` is the local node's id, or 0 for a stateless gateway, which has no id.
@@ -53,6 +57,8 @@ class ReadinessChecker {
 
  private:
   Status CheckRecovered(const cluster::ClusterStatus& local);
+  // Returns an error if this node's replica cannot be searched, but another one can.
+  Status CheckSearchable(const v1::GroupStatus& group) const;
   Status CheckServing(const cluster::ClusterStatus& local);
   // Returns OK if at least one shard responds to a probe.
   Status ProbeShards(const cluster::ClusterStatus& status);

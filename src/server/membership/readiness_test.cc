@@ -68,16 +68,26 @@ class ReadinessTest : public ::testing::Test {
     const auto probe = [this](const std::vector<ReadinessChecker::Probe>& probes) {
       std::vector<Status> results(probes.size());
       for (size_t i = 0; i < probes.size(); ++i) {
+        if (probes[i].needs_indexes) results[i] = CheckIndexesFit(probes[i].node);
         if (failing_groups_.contains(probes[i].group)) results[i] = Internal("timeout");
       }
       return results;
     };
-    return {NodeId(node), roles, {&clock_, [this] { return status_; }, placement, probe}};
+    const auto fit = [this, node](ShardId shard) {
+      return shard == ShardId(17) ? CheckIndexesFit(NodeId(node)) : OkStatus();
+    };
+    return {NodeId(node), roles, {&clock_, [this] { return status_; }, placement, probe, fit}};
+  }
+
+  Status CheckIndexesFit(NodeId node) const {
+    return small_nodes_.contains(node.value()) ? MakeError(Reason::kMemoryFull, "no room")
+                                               : OkStatus();
   }
 
   vectron::testing::ManualRuntime clock_;
   cluster::ClusterStatus status_;
   std::set<GroupId> failing_groups_;
+  std::set<uint64_t> small_nodes_;  // They have no room for the indexes of shard 17.
   int placement_calls_ = 0;
 };
 
@@ -94,6 +104,18 @@ TEST_F(ReadinessTest, RestartedNodeWaitsForAllReplicasOnlyAtStartup) {
   clock_.Advance(seconds(600));
   EXPECT_TRUE(checker.Check().ok());
   EXPECT_EQ(placement_calls_, 0);
+}
+
+TEST_F(ReadinessTest, NodeWhoseIndexesDoNotFitWaitsUnlessTheyFitNowhere) {
+  small_nodes_ = {1, 2};
+  ReadinessChecker first = Start(1), second = Start(2);
+  EXPECT_FALSE(first.Check().ok());
+  EXPECT_FALSE(second.Check().ok());
+  small_nodes_ = {2};
+  EXPECT_TRUE(first.Check().ok());
+  // Clients must still reach the other shards, and be able to delete from this one.
+  small_nodes_ = {1, 2, 3};
+  EXPECT_TRUE(second.Check().ok());
 }
 
 TEST_F(ReadinessTest, WipedNodeWaitsUntilItsLostReplicasAreReplaced) {
