@@ -284,6 +284,23 @@ class Documents:
         for point in self._certain[: len(deleted) // 7]:
             self._query(node, point["vector"][""], self.WIDE)
 
+    def renumber(self, node):
+        """Changes all payloads under IVF indexes, which must then replace their members' numbers.
+
+        Returns whether that worked, and `node` has searched the indexes afterwards.
+        """
+        self._cluster.request(node, "PATCH", self.PATH, {"hnsw_config": {"kind": "ivf"}})
+        if self._query(node, self._vector(), self.WIDE)[0] != {"ivf"}:
+            return False
+        points, self._certain = self._certain, []
+        new = {"edits": self._world.now}
+        changes = {point["id"]: point | {"payload": point["payload"] | new} for point in points}
+        body = {"points": list(changes), "payload": new}
+        if not self._write(changes, node, "POST", "points/payload", body):
+            return False
+        self._world.wait(SECOND)
+        return self.check_latest(node)
+
     def trickle(self, node):
         """Inserts single points, which wait in an index's queue, and searches for each at once."""
         for _ in range(6):

@@ -108,6 +108,7 @@ def run(cluster, check_history):
         # By chance alone, too few runs would complete one.
         if cluster.focus == "ivf":
             world.wait_until("a clone", copies.run_once)
+            world.wait_until("new numbers in lists", lambda: documents.renumber(cluster.any_node()))
         if has_tenants:
             world.wait_until("points to expire", lambda: expiring.check(cluster.any_node()))
     except Failure:
