@@ -56,10 +56,8 @@ def test_publishing_a_run_changes_only_its_own_ratios(tmp_path, capsys):
     assert rows(readme, title) == [[*before[:2], "3× (9,000 / 3,000) |"]]
     losses = page.split("### Where Vectron loses")[1].split("###")[0]
     assert "3× (9,000 / 3,000)" in losses
-    # Runs of different sizes are in different tables.
-    steps = rows(readme, "Steps to grow from three nodes to five")
-    assert [cell[:2] for row in steps for cell in row if "×" in cell] == ["**"] * 3
-    assert "steps to" not in losses.lower()
+    [won] = rows(readme, "Steps to grow from three nodes to five")
+    assert all(cell.startswith("**") for cell in won) and "steps to" not in losses.lower()
     # The copied plot is replaced by the one that `skip_drawing` yields.
     assert "(comparison/ingestion.png)" in page
     assert (tmp_path / "docs/comparison/ingestion.png").read_bytes() == b""
