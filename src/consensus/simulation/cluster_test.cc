@@ -21,6 +21,15 @@ using testing::SimCluster;
 
 class ClusterTest : public testing::SimTest {};
 
+// Writes `count` distinct entries of at least `bytes` each, and returns whether all succeeded.
+bool WriteEntries(SimCluster* cluster, int count, size_t bytes) {
+  const std::string padding(bytes, 'x');
+  for (int i = 0; i < count; ++i) {
+    if (!cluster->Write(kGroup, fmt::format("{} {}", i, padding)).has_value()) return false;
+  }
+  return true;
+}
+
 TEST_F(ClusterTest, WritesReachAllReplicas) {
   SimCluster cluster(Nodes(3));
   for (int i = 0; i < 20; ++i) {
@@ -430,10 +439,7 @@ TEST_F(ClusterTest, LaggingFollowerCatchesUpFromTheLog) {
   const int slow = leader % 3 + 1;
   cluster.network().Isolate(NodeId(static_cast<uint64_t>(slow)), true);
   // Write more than the leader's entry cache holds.
-  const std::string large(1 << 20, 'x');
-  for (int i = 0; i < 20; ++i) {
-    ASSERT_TRUE(cluster.Write(kGroup, fmt::format("{} {}", i, large)).has_value());
-  }
+  ASSERT_TRUE(WriteEntries(&cluster, 20, 1 << 20));
   cluster.network().Isolate(NodeId(static_cast<uint64_t>(slow)), false);
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 21); }));
   EXPECT_EQ(cluster.machine(slow, kGroup).restore_count(), 0);
@@ -490,10 +496,7 @@ TEST_F(ClusterTest, FollowersTruncateLargeLog) {
   options.host.flush_threshold_bytes = 1 << 20;
   options.host.log_segment_bytes = 1 << 20;
   SimCluster cluster(options);
-  const std::string large(200 << 10, 'x');
-  for (int i = 0; i < 100; ++i) {
-    ASSERT_TRUE(cluster.Write(kGroup, fmt::format("{} {}", i, large)).has_value());
-  }
+  ASSERT_TRUE(WriteEntries(&cluster, 100, 200 << 10));
   cluster.Run(seconds(5));
   for (int node = 1; node <= 3; ++node) {
     EXPECT_LT(cluster.host(node).log().disk_bytes(), 4u << 20) << "node " << node;
@@ -502,10 +505,7 @@ TEST_F(ClusterTest, FollowersTruncateLargeLog) {
 
 TEST_F(ClusterTest, QuietGroupGivesUpItsLogWithoutWaking) {
   SimCluster cluster(Nodes(3));
-  const std::string large(200 << 10, 'x');
-  for (int i = 0; i < 10; ++i) {
-    ASSERT_TRUE(cluster.Write(kGroup, fmt::format("{} {}", i, large)).has_value());
-  }
+  ASSERT_TRUE(WriteEntries(&cluster, 10, 200 << 10));
   // Occasional writes are a steady workload, although the group hibernates between them.
   for (int i = 0; i < 4; ++i) {
     ASSERT_TRUE(cluster.Write(kGroup, fmt::format("small {}", i)).has_value());
@@ -528,16 +528,13 @@ TEST_F(ClusterTest, QuietGroupGivesUpItsLogWithoutWaking) {
 
 TEST_F(ClusterTest, GroupGivesUpTheLogOfALoadAlthoughWritesContinue) {
   SimCluster cluster(Nodes(3));
-  const std::string large(200 << 10, 'x');
-  for (int i = 0; i < 50; ++i) {
-    ASSERT_TRUE(cluster.Write(kGroup, fmt::format("{} {}", i, large)).has_value());
-  }
+  ASSERT_TRUE(WriteEntries(&cluster, 50, 200 << 10));
   for (int i = 0; i < 120; ++i) {
     ASSERT_TRUE(cluster.Write(kGroup, fmt::format("small {}", i)).has_value());
     cluster.Run(milliseconds(500));
   }
   for (int node = 1; node <= 3; ++node) {
-    EXPECT_LT(cluster.host(node).log().GroupBytes(kGroup), large.size()) << "node " << node;
+    EXPECT_LT(cluster.host(node).log().GroupBytes(kGroup), 200u << 10) << "node " << node;
     EXPECT_EQ(cluster.machine(node, kGroup).flush_request_count(), 1) << "node " << node;
     EXPECT_EQ(cluster.machine(node, kGroup).restore_count(), 0) << "node " << node;
   }
@@ -549,10 +546,7 @@ TEST_F(ClusterTest, QuietGroupKeepsItsLogForAReplicaThatIsDown) {
   const int leader = cluster.LeaderOf(kGroup);
   const int down = leader % 3 + 1;
   cluster.Crash(down);
-  const std::string large(200 << 10, 'x');
-  for (int i = 0; i < 10; ++i) {
-    ASSERT_TRUE(cluster.Write(kGroup, fmt::format("{} {}", i, large)).has_value());
-  }
+  ASSERT_TRUE(WriteEntries(&cluster, 10, 200 << 10));
   cluster.Run(seconds(30));
   // The other follower has to send the entries.
   cluster.Crash(leader);
