@@ -248,8 +248,8 @@ class Host {
   virtual void ChangeMembers(GroupId group, MembershipChange change, Deadline deadline,
                              Callback<LogIndex> done) = 0;
 
-  // Fails pending requests with SHUTTING_DOWN or OUTCOME_UNKNOWN and joins all threads. Idempotent.
-  // Called by the destructor.
+  // Fails pending requests with SHUTTING_DOWN or OUTCOME_UNKNOWN, joins all threads, and releases
+  // the state machines. Idempotent. Called by the destructor.
   virtual void Stop() = 0;
 };
 
