@@ -449,6 +449,8 @@ struct ShardStats {
   uint64_t points_hash = 0;
   // In a sum, each field has the entry of the shard with the fewest bits.
   std::vector<FieldCodes> codes = {};
+  // The replica cannot be searched, because its indexes do not fit. False in a sum.
+  bool lacks_index_memory = false;
 };
 
 }  // namespace vectron

@@ -134,6 +134,20 @@ std::string DescribeResourceAlarm(const ClusterView::Group& group, const Cluster
   return {};
 }
 
+// Describes the first replica that has no memory for its indexes; empty if there is none.
+std::string DescribeUnsearchableReplica(const ClusterView::Group& group) {
+  for (const auto* replicas : {&group.replicas, &group.read_replicas}) {
+    for (const ClusterView::Replica& replica : *replicas) {
+      if (!replica.live || replica.report == nullptr || !replica.report->stats.lacks_index_memory)
+        continue;
+      return fmt::format(
+          "the replica on node {} cannot be searched, because its indexes do not fit into memory",
+          replica.info.node.value());
+    }
+  }
+  return {};
+}
+
 // Describes the first lagging replica; empty if there is none.
 std::string DescribeLag(GroupId id, const v1::GroupStatus& group, const LagMeter& lags,
                         TimePoint now) {
@@ -174,6 +188,7 @@ cluster::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan
     const auto planned = reasons.find(group.group);
     if (planned != reasons.end()) reason = EscapeUnlessUtf8(*planned->second);
     if (reason.empty()) reason = DescribeResourceAlarm(group, view);
+    if (reason.empty()) reason = DescribeUnsearchableReplica(group);
     if (reason.empty()) reason = DescribeLag(group.group, *out, lags, now);
     if (group.is_placement() && out->has_leader_node_id()) {
       status.set_placement_leader_node_id(out->leader_node_id());

@@ -632,10 +632,8 @@ std::vector<Status> Node::ProbeReplicas(const std::vector<ReadinessChecker::Prob
       network_->workers()
           ->Find(probe.node)
           ->Count(std::move(request), [result, probe](const auto& response) {
-            if (probe.needs_indexes && response.ok() && response->stats.indexed_vector_count == 0 &&
-                response->stats.unindexed_vector_count > 0) {
-              return result->set_value(MakeError(Reason::kMemoryFull, "it has no index"));
-            }
+            if (probe.needs_indexes && response.ok() && response->stats.lacks_index_memory)
+              return result->set_value(MakeError(Reason::kMemoryFull, "its indexes do not fit"));
             // Count an overloaded worker as healthy. It would also reject requests from other
             // gateways, so reporting this node as not ready would not help clients.
             const bool is_busy = ReasonOf(response.status()) == Reason::kOverloaded;

@@ -545,7 +545,8 @@ ShardStats Shard::Stats() const {
     // An index has been declared, and is about to be built.
     if (now.has_changes) stats.unindexed_payload_count = stats.point_count;
   }
-  if (!CheckIndexesFit().ok())
+  stats.lacks_index_memory = !CheckIndexesFit().ok();
+  if (stats.lacks_index_memory)
     stats.unindexed_vector_count += std::exchange(stats.indexed_vector_count, 0);
   const ShardDescriptorPtr descriptor =
       now.state != nullptr ? now.state->view()->store->descriptor() : now.summary->descriptor;

@@ -297,6 +297,8 @@ TEST_F(UnloadingTest, AShardThatCanNeverBeLoadedDoesNotLookIndexedBeforeAnySearc
   const ShardStats stats = Shard::Open(options_, environment).value()->Stats();
   EXPECT_EQ(stats.indexed_vector_count, 0u);
   EXPECT_EQ(stats.unindexed_vector_count, roomy.indexed_vector_count);
+  EXPECT_TRUE(stats.lacks_index_memory);
+  EXPECT_FALSE(roomy.lacks_index_memory);
 }
 
 TEST_F(UnloadingTest, DeletesMakeAnUnloadedShardFit) {

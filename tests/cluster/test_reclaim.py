@@ -291,6 +291,7 @@ def test_rolling_restart_stops_at_a_node_without_room_for_its_graph(cluster):
     wait_for_readiness(first, 503)
     # The other node leaves this replica out until it has reconnected.
     wait_until(lambda: call(others[0], "GET", "big")["indexed_vectors_count"] == 0, "the count")
+    wait_until(lambda: "cannot be searched" in str(others[0].admin("status")), "the status")
     query = {"query": [1] * DIMENSION}
     assert len(call(others[0], "POST", "big/points/query", query)["points"]) == 10
     # If the graph fits nowhere, clients must still be able to reach the nodes and delete points.

@@ -286,7 +286,7 @@ VECTRON_MAP_PROTO(ShardStats, peer::ShardStats) {
   VECTRON_FIELDS(point_count, indexed_vector_count, unindexed_vector_count, index_bytes,
                  store_bytes, applied, unindexed_payload_count, vector_bytes, searches_per_second,
                  writes_per_second, ivf_fields, shrinkable_index_bytes, derived_counts, points_hash,
-                 codes);
+                 codes, lacks_index_memory);
 }
 
 VECTRON_MAP_PROTO(ShardFile, peer::FileTransferResponse::File) {

@@ -29,7 +29,7 @@ class ReadinessChecker {
     GroupId group;
     NodeId node;
     uint64_t range_version = 0;  // The expected version of the shard's hash range.
-    bool needs_indexes = false;  // Fail if another node's replica has vectors, but no index.
+    bool needs_indexes = false;  // Fail if the replica has no memory for its indexes.
 
     bool operator==(const Probe&) const = default;
   };
