@@ -54,7 +54,8 @@ _STEPS_BY_PATHSPEC = {
     "tests/cluster/chaos.py": {"chaos"},
     "tests/cluster/test_disk_faults.py": {"disk-faults"},
     "tests/costs": set(),
-    "tests/simulation/*.py": _SIMULATOR_STEPS,
+    "tests/simulation/*.py": _SIMULATOR_STEPS | {"optimized"},
+    "tests/simulation/os": _SIMULATOR_STEPS | {"lint", "optimized"},
 }
 
 
