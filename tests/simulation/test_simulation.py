@@ -42,7 +42,7 @@ def simulate(binary, seeds):
 def test_seeds_pass_reach_every_mark_and_repeat_in_another_process(binary):
     hashes = simulate(binary, "1-18")
     assert len(set(hashes)) == 18
-    assert simulate(binary, "17-18") == hashes[-2:]
+    assert simulate(binary, "14-15") == hashes[13:15]
 
 
 def test_the_planted_bugs_still_fit_the_source():

@@ -9,6 +9,7 @@
 
 #include <cerrno>
 #include <cstdint>
+#include <ctime>
 
 #include "scheduler.h"
 #include "simulator.h"
@@ -25,6 +26,14 @@ bool IsOnDisk(int fd, struct stat* info) {
          info->st_nlink > 0;
 }
 
+// The kernel has used the real time, but a backup compares the node's clock with that of a new
+// file.
+void StampWithSimulatedTime(int fd) {
+  timespec times[2] = {{0, UTIME_OMIT}, {}};  // Of the last access, and of the last change.
+  clock_gettime(CLOCK_REALTIME, &times[1]);
+  futimens(fd, times);
+}
+
 // Asks the simulator whether `operation` may run, runs it, and waits as long as the disk needs.
 template <typename Operation>
 auto RunOnDisk(Request::Kind kind, int fd, off_t offset, size_t size, Operation operation)
@@ -37,6 +46,9 @@ auto RunOnDisk(Request::Kind kind, int fd, off_t offset, size_t size, Operation 
   const Reply reply = Ask({kind, fd, offset, static_cast<int64_t>(size), info.st_ino});
   errno = static_cast<int>(reply.error);
   const auto result = reply.error == 0 ? operation() : -1;
+  // An empty file has had no write.
+  if (result >= 0 && (kind != Request::Kind::kSync || info.st_size == 0))
+    StampWithSimulatedTime(fd);
   if (reply.latency_ns > 0) Sleep(reply.latency_ns);
   return result;
 }
