@@ -256,6 +256,24 @@ BUGS = {
         ),
     ],
 }
+# The bugs in code that one of runner.SCENARIOS exercises. Only its seeds are tried for them.
+BUGS_BY_SCENARIO = {
+    "clocks": ["expire_by_own_clock"],
+    "derived": ["keep_vector_of_old_text", "search_with_other_model"],
+    "ivf": [
+        "skip_queued_ivf_vectors",
+        "drop_members_of_dissolved_list",
+        "resume_ivf_after_queued_vectors",
+    ],
+    "memory": ["stay_full_forever", "never_return_to_graph"],
+    "standby": [
+        "record_batch_without_images",
+        "split_without_change_log",
+        "trim_without_expiring_cursors",
+        "switch_before_draining",
+        "report_lag_of_catalog_only",
+    ],
+}
 
 
 def planted_sources(names=BUGS):
@@ -295,6 +313,9 @@ def build_copy(directory, names):
 def first_catch(build, bug, seeds, job_count):
     """Returns the result of the first seed that fails with `bug` and passes without, or None."""
     traces = ROOT / "build/simulation" / bug
+    for scenario, bugs in BUGS_BY_SCENARIO.items():
+        if bug in bugs:
+            seeds = runner.seeds_of(scenario, seeds)
     with contextlib.closing(runner.run_seeds(build, seeds, job_count, traces, bug)) as results:
         for result in results:
             if result.failure:
@@ -309,10 +330,7 @@ def main():
     parser.add_argument("bugs", nargs="*", metavar="BUG", help=", ".join(BUGS))
     parser.add_argument("--seeds", type=runner.parse_seeds, default="1-500")
     parser.add_argument("--jobs", type=int, default=1)
-    parser.add_argument("--only", choices=runner.SCENARIOS, help="skip the seeds of other kinds")
     args = parser.parse_args()
-    if args.only:
-        args.seeds = runner.seeds_of(args.only, args.seeds)
     if unknown := set(args.bugs) - set(BUGS):
         parser.error(f"unknown bugs: {', '.join(unknown)}")
     names = args.bugs or BUGS
