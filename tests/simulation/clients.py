@@ -292,6 +292,9 @@ class Documents:
         self._cluster.request(node, "PATCH", self.PATH, {"hnsw_config": {"kind": "ivf"}})
         if self._query(node, self._vector(), self.WIDE)[0] != {"ivf"}:
             return False
+        # An earlier attempt may have left every point with a write of unknown outcome.
+        if not self._certain and not self.insert(node, 64):
+            return False
         points, self._certain = self._certain, []
         new = {"edits": self._world.now}
         changes = {point["id"]: point | {"payload": point["payload"] | new} for point in points}
