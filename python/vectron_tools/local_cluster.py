@@ -1,5 +1,6 @@
 """Runs a Vectron cluster as local processes, for tests, the demo and benchmarks."""
 
+import atexit
 import contextlib
 import json
 import os
@@ -64,6 +65,12 @@ class _ExternalProcess:
         except TimeoutError:
             raise subprocess.TimeoutExpired(f"pid {self.pid}", timeout) from None
         return 0
+
+
+@atexit.register
+def _release_ports():
+    for reservation in _reservations:
+        reservation.close()
 
 
 def free_ports(count):
