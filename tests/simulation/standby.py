@@ -56,6 +56,7 @@ class Scenario:
             self._world.wait(SECOND)
             self._finish(tasks)
             self._compare()
+        self._switch_to_lagging_standby()
 
     def _start(self):
         for cluster in (self._primary, self._standby):
@@ -193,6 +194,21 @@ class Scenario:
         self._world.wait_until("a switch", attempt)
         self._primary, self._standby = self._standby, self._primary
         self._world.log("client", "coverage mark: planned_switch")
+
+    def _switch_to_lagging_standby(self):
+        """With its disks nearly full, a standby reads the primary's catalog but applies no write."""
+        for node in self._standby.nodes:
+            end = self._world.now + 8 * SECOND
+            self._world.at(end, setattr, node.disk, "free_bytes", node.disk.free_bytes)
+            node.disk.free_bytes = 300 << 20
+        self._world.log("fault", "the disks of the standby are nearly full")
+        self._world.wait(2 * SECOND)
+        for _ in range(3):
+            self._insert_event()
+        self._world.wait(2 * SECOND)
+        self._check_lag()
+        self._switch()
+        self._compare()
 
     def _promote(self):
         self._await_lag()
