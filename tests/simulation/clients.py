@@ -243,10 +243,10 @@ class Documents:
         plans, _ = self._query(node, self._vector(), self.EXACT, limit=len(self._versions))
         return plans is not None
 
-    def check_latest(self, node):
-        """Searches the indexes for the last points. An exact search would read the store instead."""
-        queries = [point["vector"][""] for point in self._certain[-28:]]
-        return all(self._query(node, query, self.WIDE)[0] is not None for query in queries)
+    def check_index(self, node):
+        """Searches the indexes for all points. An exact search may read the store instead."""
+        plans, _ = self._query(node, self._vector(), self.WIDE, limit=len(self._versions))
+        return plans is not None
 
     def check_graphs(self, node):
         """Checks the recall of the graphs or lists of `node`. Returns whether it searched them.
@@ -302,7 +302,7 @@ class Documents:
         if not self._write(changes, node, "POST", "points/payload", body):
             return False
         self._world.wait(SECOND)
-        return self.check_latest(node)
+        return self.check_index(node)
 
     def trickle(self, node):
         """Inserts single points, which wait in an index's queue, and searches for each at once."""

@@ -147,21 +147,30 @@ def _create_collection(cluster, workload):
 def _crash_with_queued_vectors(cluster, documents):
     """Writes while the indexes are being saved, and checks what each node has after a crash."""
     world = cluster.world
-    for node in cluster.nodes[:3]:
-        tasks = [world.spawn(documents.trickle, node) for _ in range(3)]
-        world.wait_until("the inserts", lambda tasks=tasks: all(task.dead for task in tasks))
-        # These inserts come too late for a checkpoint, and are too few to cause another.
-        node.disk.slowdown = 20
-        world.wait(2 * SECOND)
-        world.spawn(documents.insert, node, 8)
-        world.wait(3 * SECOND, node.disk.on_index_sync.append)
-        node.disk.on_index_sync.clear()
-        documents.insert(cluster.any_node(), 2)
-        node.disk.slowdown = 1
+
+    def insert_until(end):
+        while world.now < end:
+            documents.insert(cluster.any_node(), 1)
+            world.wait(world.rng.randint(10, 100) * MS)
+
+    def run_writers(*call):
+        tasks = [world.spawn(*call) for _ in range(3)]
+        world.wait_until("the inserts", lambda: all(task.dead for task in tasks))
+
+    for writer in cluster.nodes:
+        run_writers(documents.trickle, writer)
+        # A checkpoint meets queued vectors only if the indexer is waiting for the disk.
+        for node in cluster.nodes:
+            node.disk.slowdown = 20
+        run_writers(insert_until, world.now + SECOND)
+        for node in cluster.nodes:
+            node.disk.slowdown = 1
         world.wait(3 * SECOND)
-        node.hold(Node.kill)
-        node.release(0, None)
-        world.wait_until("a search after a crash", lambda node=node: documents.check_latest(node))
+        for node in cluster.nodes:
+            node.hold(Node.kill)
+            node.release(0, None)
+        for node in cluster.nodes:
+            world.wait_until("a search after a crash", lambda n=node: documents.check_index(n))
 
 
 def _start_faults(cluster, faults):
