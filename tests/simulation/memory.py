@@ -9,6 +9,7 @@ indexes, or reject writes. A restart can thus turn one kind of node into the oth
 from simulation.clients import Documents
 from simulation.cluster import Node
 from simulation.machine import MEMORY_USED_BYTES
+from simulation.world import SECOND
 
 GROWN_BYTES = 2 << 30
 # Their graph must be large enough to be worth replacing (TestConfig::large_index_bytes).
@@ -60,9 +61,14 @@ class MemoryPressure:
             node.release(0, lambda: self._use(GROWN_BYTES))
 
         restart(JUST_FULL)
+        moves_end = self._world.now + 30 * SECOND
         self._world.wait_until(
             "a full node to search an IVF index",
-            lambda: self._documents.check_graphs(node) and self._read_kind(node) == "ivf",
+            lambda: (
+                (self._documents.check_graphs(node) and self._read_kind(node) == "ivf")
+                # In a larger cluster, balancing may move all of its replicas away.
+                or (self._world.now > moves_end and self._has_no_replica(node))
+            ),
         )
         restart(TIGHT)  # A full node would reject the restore.
         self._world.wait_until(
@@ -122,6 +128,18 @@ class MemoryPressure:
             self._mark("graph_moved_to_ivf" if kind == "ivf" else "ivf_moved_to_graph")
         self._kinds[node] = kind
         return kind
+
+    def _has_no_replica(self, node):
+        response = self._cluster.request(node, "GET", "/cluster/status")
+        if response.status != 200:
+            return False
+        status = response.body["result"]
+        return not any(
+            replica["node_id"] == status["node_id"]
+            for group in status["groups"]
+            if group.get("collection") == Documents.NAME
+            for replica in group["replicas"] + group["read_replicas"]
+        )
 
     def _keep_restoring(self):
         while not self._stop.wait(2):
