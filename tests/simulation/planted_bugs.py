@@ -274,6 +274,7 @@ BUGS_BY_SCENARIO = {
         "report_lag_of_catalog_only",
     ],
 }
+assert all(bug in BUGS for bugs in BUGS_BY_SCENARIO.values() for bug in bugs)
 
 
 def planted_sources(names=BUGS):
