@@ -52,6 +52,7 @@ _STEPS_BY_PATHSPEC = {
     "*_test.cc": _CPP_STEPS,
     "fuzz": {"lint", "asan", "fuzz"},
     "tests/cluster/chaos.py": {"chaos"},
+    "tests/cluster/elasticity.py": {"elasticity"},
     "tests/cluster/test_disk_faults.py": {"disk-faults"},
     "tests/costs": set(),
     "tests/simulation/*.py": _SIMULATOR_STEPS | {"optimized"},

@@ -65,6 +65,8 @@ class Run:
     def run(self):
         """Returns the stopped Workload."""
         bulk = {"size": BULK_SIZE, "distance": "Euclid", "hnsw_config": {"m": 4, "ef_construct": 8}}
+        # With the 1-bit codes that the server may choose, the shard would stay too small to split.
+        bulk["quantization_config"] = {"scalar": {"type": "int8"}}
         vectors = {"": {"size": workload.DIMENSION, "distance": "Euclid"}, "bulk": bulk}
         self._node.call("PUT", PATH, {"vectors": vectors})
         load = workload.Workload([self._node], clients=4, pause_s=0.01).start()
