@@ -238,14 +238,12 @@ class Documents:
         """Checks each payload index and the sparse one. Returns whether `node` has answered."""
         return all(self._count(node, each) for each in self._filters()) and self._search_terms(node)
 
-    def check_vectors(self, node):
-        """Checks the distance of every point in the indexes of `node`. Returns whether it could."""
-        plans, _ = self._query(node, self._vector(), self.EXACT, limit=len(self._versions))
-        return plans is not None
+    def check_vectors(self, node, params=EXACT):
+        """Checks the distance of every point on `node`. Returns whether it could.
 
-    def check_index(self, node):
-        """Searches the indexes for all points. An exact search may read the store instead."""
-        plans, _ = self._query(node, self._vector(), self.WIDE, limit=len(self._versions))
+        An exact search may read the store, whereas one with WIDE reads the indexes.
+        """
+        plans, _ = self._query(node, self._vector(), params, limit=len(self._versions))
         return plans is not None
 
     def check_graphs(self, node):
@@ -302,7 +300,7 @@ class Documents:
         if not self._write(changes, node, "POST", "points/payload", body):
             return False
         self._world.wait(SECOND)
-        return self.check_index(node)
+        return self.check_vectors(node, self.WIDE)
 
     def trickle(self, node):
         """Inserts single points, which wait in an index's queue, and searches for each at once."""

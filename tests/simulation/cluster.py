@@ -198,9 +198,9 @@ class Cluster:
             raise Failure(f"{node.name} answered {method} {path} with {text.decode()}")
         return Response(status, result, begin, self.world.now)
 
-    def status(self):
-        """Returns the cluster's status as some node reports it, or None."""
-        response = self.request(self.any_node(), "GET", "/cluster/status")
+    def status(self, node=None):
+        """Returns the cluster's status as `node` or any node reports it, or None."""
+        response = self.request(node or self.any_node(), "GET", "/cluster/status")
         return response.body["result"] if response.status == 200 else None
 
     def admin(self, *arguments, timeout_s=REQUEST_TIMEOUT_S, node=None):

@@ -130,11 +130,8 @@ class MemoryPressure:
         return kind
 
     def _has_no_replica(self, node):
-        response = self._cluster.request(node, "GET", "/cluster/status")
-        if response.status != 200:
-            return False
-        status = response.body["result"]
-        return not any(
+        status = self._cluster.status(node)
+        return status is not None and not any(
             replica["node_id"] == status["node_id"]
             for group in status["groups"]
             if group.get("collection") == Documents.NAME

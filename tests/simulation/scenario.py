@@ -170,7 +170,10 @@ def _crash_with_queued_vectors(cluster, documents):
             node.hold(Node.kill)
             node.release(0, None)
         for node in cluster.nodes:
-            world.wait_until("a search after a crash", lambda n=node: documents.check_index(n))
+            world.wait_until(
+                "a search after a crash",
+                lambda node=node: documents.check_vectors(node, documents.WIDE),
+            )
 
 
 def _start_faults(cluster, faults):
