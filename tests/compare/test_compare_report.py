@@ -85,7 +85,10 @@ def test_the_grid_says_where_a_peer_was_too_slow():
     del slow["result"], slow["configuration"]
     document["runs"][grid["run"]] = document["runs"]["weaviate-single"]
     document["cells"] |= {"a": ours | grid, "b": slow}
-    assert "1,000) | **200 / not indexed after 1,800 s** |" in sections.overview(document, no_image)
+    page = sections.overview(document, no_image)
+    indexed = page.split("Seconds to load and index (one node, 1,000,000 vectors):")[1]
+    assert rows(indexed, "1 × 1,000") == [["**200 / not indexed after 1,800 s** |"]]
+    assert "(200 / " in rows(indexed, "8 × 1,000")[0][0]
     assert "too slow" in sections.tables(document)
 
 

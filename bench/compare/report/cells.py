@@ -7,6 +7,7 @@ import collections
 import math
 
 from .. import SYSTEMS
+from ..plan import REFERENCE_LOAD
 from ..results import peer_of
 
 FAULT_NAMES = {
@@ -77,6 +78,10 @@ def scale(cell):
 
 def clients_and_batch(cell):
     return f"{cell['clients']} × {cell['batch']:,}"
+
+
+def is_in_grid(cell):
+    return (cell["clients"], cell["batch"]) != REFERENCE_LOAD
 
 
 def fault(cell):

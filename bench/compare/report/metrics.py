@@ -8,13 +8,13 @@ import statistics
 from dataclasses import dataclass
 
 from ..experiments.search import RECALL_TARGETS
-from ..plan import REFERENCE_LOAD
 from .cells import (
     disruption_s,
     fastest_closed_loop,
     fastest_open_loops,
     fault,
     group_by,
+    is_in_grid,
     nodes,
     peer,
     recovery_s,
@@ -29,7 +29,6 @@ _INGESTION_HEADLINES = {
     ("acknowledged_s", "single"): "Seconds to acknowledge the load, one node",
     ("indexed_s", "single"): "Seconds to load and index, one node",
     ("acknowledged_s", "cluster"): "Seconds to acknowledge the load, three nodes",
-    ("disk_bytes", "cluster"): "Disk in MB when indexing ends, three nodes",
 }
 
 
@@ -42,6 +41,7 @@ class Metric:
     headline: str | None = None  # the title of the summary's row that may show this metric
     higher_is_better: bool = False
     text: str | None = None  # what a table shows instead of `value`
+    figure: str | None = None  # for ingestion, `title` without the clients and the batch size
 
 
 @dataclass(frozen=True)
@@ -90,7 +90,7 @@ def _ingestion(document):
     too_slow = select_cells(document, "ingestion", "too slow")
     for cell in select_cells(document, "ingestion") + too_slow:
         run = cell.get("result")
-        reference = (cell["clients"], cell["batch"]) == REFERENCE_LOAD
+        reference = not is_in_grid(cell)
         figures = [
             ("Seconds to the last acknowledgement", "acknowledged_s", 1),
             ("Seconds to load and index", "indexed_s", 1),
@@ -105,14 +105,14 @@ def _ingestion(document):
             f"{cell['clients']} client{'s' * (cell['clients'] > 1)}, batches of {cell['batch']:,}"
         )
         for name, field, unit in figures:
-            title = f"{name} ({scale(cell)}, {load})"
+            title, figure = f"{name} ({scale(cell)}, {load})", f"{name} ({scale(cell)})"
             if run:
                 headline = (
                     _INGESTION_HEADLINES.get((field, cell["topology"])) if reference else None
                 )
-                yield Metric(title, cell, run[field] / unit, [run], headline)
+                yield Metric(title, cell, run[field] / unit, [run], headline, figure=figure)
             elif field == "indexed_s":  # It may have acknowledged the load in time.
-                yield Metric(title, cell, math.inf, [], text=cell["reason"])
+                yield Metric(title, cell, math.inf, [], text=cell["reason"], figure=figure)
 
 
 def _search(document):

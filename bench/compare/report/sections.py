@@ -10,12 +10,12 @@ import math
 import statistics
 
 from .. import SYSTEMS
-from ..plan import REFERENCE_LOAD
 from . import plots
 from .cells import (
     clients_and_batch,
     fault,
     group_by,
+    is_in_grid,
     layouts,
     peers,
     recovery_s,
@@ -43,8 +43,12 @@ def _format_pair(pair):
     return f"{bold}{float(f'{pair.ratio:.2g}'):g}×{bold} ({figures})"
 
 
+def _first(pairs):
+    return next(iter(pairs.values())).first
+
+
 def _first_cell(pairs):
-    return next(iter(pairs.values())).first.cell
+    return _first(pairs).cell
 
 
 def _ratio_table(rows, corner=""):
@@ -70,7 +74,8 @@ def _versions(document):
         commit = cell["system"] == "vectron" and document["runs"][cell["run"]]["commit"]
         return system_and_version(cell) + (f" (commit `{commit}`)" if commit else "")
 
-    for cells in group_by(_server_cells(document), system).values():
+    summarized = [cell for cell in _server_cells(document) if not is_in_grid(cell)]
+    for cells in group_by(summarized, system).values():
         versions = group_by(cells, version)
         for name, group in versions.items():
             runs = " and ".join(group_by(group, lambda cell: cell["run"]))
@@ -115,22 +120,32 @@ def _format_qps(run):
     return format_number(run["qps"]) + slowest
 
 
+def _format_latency(run):
+    percentiles = (format_number(run[field] or math.inf) for field in ("p50_ms", "p99_ms"))
+    return " / ".join(percentiles) + footnote_marks(run)
+
+
 def _search_rows(cells):
     for cell in cells:
         for setting, runs in cell["result"]["settings"].items():
-            for run in (*runs["open_loop"], runs["closed_loop"]):
-                row = {
-                    "System": system(cell) + footnote_marks(run),
-                    "Setting": f"recall {setting}, ef {run['ef']}" if run["ef"] else setting,
-                    "Offered QPS": format_number(run["rate"]) if run["rate"] else "closed loop",
-                    "Achieved QPS": _format_qps(run),
-                    "p50, ms": format_number(run["p50_ms"] or math.inf),
-                    "p99, ms": format_number(run["p99_ms"] or math.inf),
-                    "Recall@10": f"{run['recall']:.3f}",
-                    "Failed": f"{run['failed']:,} / {run['requests']:,}",
-                    "Searches per CPU second": format_number(searches_per_cpu_s(run)),
-                }
-                yield row
+            closed = runs["closed_loop"]
+            loads = {f"{run['rate']:,}/s": run for run in runs["open_loop"]}
+            loads["saturation"] = closed
+            row = {
+                "System": system(cell),
+                "Setting": f"recall {setting}, ef {closed['ef']}" if closed["ef"] else setting,
+                "Recall@10": f"{closed['recall']:.3f}",
+                "Searches/s at saturation": _format_qps(closed) + footnote_marks(closed),
+                **{f"p50 / p99 ms at {name}": _format_latency(run) for name, run in loads.items()},
+                "Searches per CPU second at these loads": "; ".join(
+                    format_number(searches_per_cpu_s(run)) for run in loads.values()
+                ),
+                "Failed": " / ".join(
+                    f"{sum(run[field] for run in loads.values()):,}"
+                    for field in ("failed", "requests")
+                ),
+            }
+            yield row
         for target in cell["result"]["unreached"]:
             yield dict.fromkeys(row, "–") | {
                 "System": system(cell),
@@ -249,7 +264,7 @@ def _summary(document):
     """Returns a table of the headline figures for each size, and what is needed to read them."""
     tables, size = {}, 0
     for pairs in metrics(document).values():
-        if (first := next(iter(pairs.values())).first).headline:
+        if (first := _first(pairs)).headline:
             # A count of Kubernetes resources has no size, and joins the table of the row before.
             size = first.cell["size"] or size
             tables.setdefault(size, {})[first.headline] = pairs
@@ -297,9 +312,13 @@ def _runs_and_systems(document):
     return "\n".join(lines)
 
 
-def _is_in_grid(pairs):
-    cell = _first_cell(pairs)
-    return (cell["clients"], cell["batch"]) != REFERENCE_LOAD
+def _grid_tables(rows):
+    """Yields a table of the loads for each figure that was measured with other loads too."""
+    for figure, loads in group_by(rows.values(), lambda pairs: _first(pairs).figure).items():
+        if any(is_in_grid(_first_cell(pairs)) for pairs in loads):
+            loads.sort(key=lambda pairs: [_first_cell(pairs)[key] for key in ("clients", "batch")])
+            by_load = {clients_and_batch(_first_cell(pairs)): pairs for pairs in loads}
+            yield f"{figure}:\n\n{_ratio_table(by_load, 'Clients × batch')}"
 
 
 def _explanation(experiment, settings):
@@ -318,11 +337,11 @@ def overview(document, image_url):
     """Returns the summary and the plots. `image_url(name, png)` stores a plot and returns its URL."""
     parts = [_summary(document), _runs_and_systems(document)]
     rows = metrics(document)
-    grid = {title: pairs for title, pairs in rows.items() if _is_in_grid(pairs)}
     losses = {
         title: pairs
         for title, pairs in rows.items()
-        if title not in grid and any(p.theirs and p.winner is p.theirs for p in pairs.values())
+        if not is_in_grid(_first_cell(pairs))
+        and any(p.theirs and p.winner is p.theirs for p in pairs.values())
     }
     if losses:
         parts += ["### Where Vectron loses", _ratio_table(losses)]
@@ -334,7 +353,7 @@ def overview(document, image_url):
         parts += [_image(plot, cells, image_url) for plot in plotters]
         parts += group_by(cells, lambda c: _explanation(c["experiment"], settings_of(document, c)))
         if experiment == "ingestion":
-            parts.append(_ratio_table(grid) if grid else "The grid of other loads was not run.")
+            parts += list(_grid_tables(rows)) or ["The grid of other loads was not run."]
     return "\n\n".join(filter(None, parts))
 
 
