@@ -67,7 +67,7 @@ StatusOr<std::unique_ptr<index::Hnsw>> LoadOrBuild(const Arguments& arguments,
   index::HnswOptions options{.runtime = &SystemRuntime()};
   options.dimension = static_cast<uint32_t>(data.dimension);
   options.vector_source = MakeVectorSource(data);
-  struct stat stat {};
+  struct stat stat{};
   if (!arguments.checkpoint.empty() && ::stat(arguments.checkpoint.c_str(), &stat) == 0) {
     VECTRON_ASSIGN_OR_RETURN(auto index, index::Hnsw::Load(options, arguments.checkpoint));
     if (RestoreVectors(data, index.get())) return index;

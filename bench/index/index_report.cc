@@ -181,13 +181,10 @@ void PrintTables(const IndexReport& report) {
         fmt::format("QPS at recall {:.2f}", recall),
         [&](const Contender& contender) { return QpsAtRecall(contender, recall); }, 0, false);
   }
-  line(
-      "build seconds", [](const Contender& c) { return c.build_seconds; }, 2, true);
-  line(
-      "bytes per vector", [](const Contender& c) { return c.bytes_per_vector; }, 0, false);
+  line("build seconds", [](const Contender& c) { return c.build_seconds; }, 2, true);
+  line("bytes per vector", [](const Contender& c) { return c.bytes_per_vector; }, 0, false);
   // "Hot" bytes exclude the float vectors that only rescoring reads.
-  line(
-      "hot bytes per vector", [](const Contender& c) { return c.hot_bytes_per_vector; }, 0, false);
+  line("hot bytes per vector", [](const Contender& c) { return c.hot_bytes_per_vector; }, 0, false);
   if (report.search_threads > 1) {
     line(
         fmt::format("speedup with {} threads", report.search_threads),

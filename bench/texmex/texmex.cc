@@ -70,7 +70,7 @@ StatusOr<Shape> CheckRecords(const MappedFile& file, const std::string& path,
 StatusOr<std::unique_ptr<MappedFile>> MappedFile::Open(const std::string& path) {
   const int fd = open(path.c_str(), O_RDONLY | O_CLOEXEC);
   if (fd < 0) return FileError(path, "cannot open", errno);
-  struct stat info {};
+  struct stat info{};
   const char* data = nullptr;
   int error = 0;
   if (fstat(fd, &info) != 0) {

@@ -57,8 +57,7 @@ void LogRecord(std::string_view name, std::string_view object) {
 std::string ToValidUtf8(std::string_view text) {
   std::string valid(text);
   if (simdjson::validate_utf8(text.data(), text.size())) return valid;
-  std::replace_if(
-      valid.begin(), valid.end(), [](char c) { return (c & 0x80) != 0; }, '?');
+  std::replace_if(valid.begin(), valid.end(), [](char c) { return (c & 0x80) != 0; }, '?');
   return valid;
 }
 

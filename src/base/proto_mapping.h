@@ -135,9 +135,7 @@ struct FieldAccessors {
 template <typename T>
 concept IsOptional = std::same_as<T, std::optional<typename T::value_type>>;
 template <typename T>
-concept IsRepeatedField = requires(T field) {
-  field.Add();
-};
+concept IsRepeatedField = requires(T field) { field.Add(); };
 
 class ProtoWriter {
  public:

@@ -44,7 +44,7 @@ struct TestConfig {
 const TestConfig* ActiveTestConfig();
 
 // Returns `field` of the test configuration if that is on, and otherwise `normal`.
-inline uint64_t TestValueOr(uint64_t TestConfig::*field, uint64_t normal) {
+inline uint64_t TestValueOr(uint64_t TestConfig::* field, uint64_t normal) {
   const TestConfig* const test = ActiveTestConfig();
   return test != nullptr ? test->*field : normal;
 }

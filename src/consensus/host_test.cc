@@ -507,9 +507,8 @@ TEST(ReplicatedHostTest, ConcurrentReadsOnEveryNodeSeeAcknowledgedWrites) {
     clients.emplace_back([&, i](const std::stop_token& stop) {
       while (!stop.stop_requested()) {
         const Deadline deadline = SystemRuntime().Now() + seconds(1);
-        const auto written = SyncCall<ProposalResult>([&](auto done) {
-          hosts[i]->Propose(kGroup, {{}, "a"}, deadline, std::move(done));
-        });
+        const auto written = SyncCall<ProposalResult>(
+            [&](auto done) { hosts[i]->Propose(kGroup, {{}, "a"}, deadline, std::move(done)); });
         if (written.ok()) {
           acknowledged = written->index.value();
           ++write_count;

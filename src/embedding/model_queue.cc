@@ -177,8 +177,9 @@ std::deque<ModelQueue::JobPtr>::iterator ModelQueue::FindNextJob() {
   const TimePoint now = runtime_.Now();
   const bool has_room_for_background =
       running_models_.size() < std::max<size_t>(concurrency_ - 1, 1) &&
-      std::all_of(queue_.begin(), queue_.end(),
-                  [](const JobPtr& job) { return job->request.is_background; });
+      std::all_of(
+          queue_.begin(), queue_.end(),
+          [](const JobPtr& job) { return job->request.is_background; });
   for (auto job = queue_.begin(); job != queue_.end(); ++job) {
     if ((*job)->request.is_background && !has_room_for_background && !is_stopping_) continue;
     if (((*job)->paused_until > now || (*job)->is_trial_running) && !is_stopping_) continue;

@@ -130,10 +130,7 @@ struct WriteStep {
 
 // The operations that list points or ids: all but DeleteTenant and AtomicBatch.
 template <typename Op>
-concept HasItems = requires(Op op) {
-  op.points;
-}
-|| requires(Op op) { op.ids; };
+concept HasItems = requires(Op op) { op.points; } || requires(Op op) { op.ids; };
 
 // Returns the points or the ids of an operation, whichever it has.
 template <HasItems Op>

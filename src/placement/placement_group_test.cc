@@ -311,9 +311,8 @@ TEST_F(PlacementGroupTest, FollowersServeMapAndRedirectOtherCalls) {
                                         std::move(done));
   });
   EXPECT_EQ(LeaderHint(drained.status()), leader);
-  const auto heartbeat = SyncCall<cluster::HeartbeatResponse>([&](auto done) {
-    PlacementOn(follower).Heartbeat({follower, 0, {}}, std::move(done));
-  });
+  const auto heartbeat = SyncCall<cluster::HeartbeatResponse>(
+      [&](auto done) { PlacementOn(follower).Heartbeat({follower, 0, {}}, std::move(done)); });
   EXPECT_EQ(LeaderHint(heartbeat.status()), leader);
   const auto registered = SyncCall<cluster::RegisterResponse>([&](auto done) {
     PlacementOn(follower).Register({.store = StoreId(9)}, DeadlineIn(seconds(5)), std::move(done));

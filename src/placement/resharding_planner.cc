@@ -255,7 +255,7 @@ class CollectionPlanner {
                : cluster::FeedReport();
   }
 
-  static size_t CountReports(const Group& group, bool cluster::ReplicaReport::*flag) {
+  static size_t CountReports(const Group& group, bool cluster::ReplicaReport::* flag) {
     return static_cast<size_t>(
         std::count_if(group.replicas.begin(), group.replicas.end(), [flag](const Replica& replica) {
           return replica.report != nullptr && replica.report->*flag;

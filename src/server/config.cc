@@ -81,7 +81,7 @@ std::vector<std::string> SplitCommas(std::string_view text) {
 }
 
 Setting ListenSetting(std::string_view name, std::string_view help,
-                      ListenAddress ServeConfig::*field) {
+                      ListenAddress ServeConfig::* field) {
   return {.name = name,
           .value_name = "HOST:PORT",
           .help = help,
@@ -92,7 +92,7 @@ Setting ListenSetting(std::string_view name, std::string_view help,
           .show = [field](const ServeConfig& config) { return (config.*field).ToString(); }};
 }
 
-Setting IntegerSetting(std::string_view name, std::string_view help, int ServeConfig::*field,
+Setting IntegerSetting(std::string_view name, std::string_view help, int ServeConfig::* field,
                        int low, int high) {
   return {.name = name,
           .value_name = "N",
@@ -107,7 +107,7 @@ Setting IntegerSetting(std::string_view name, std::string_view help, int ServeCo
           .show = [field](const ServeConfig& config) { return std::to_string(config.*field); }};
 }
 
-Setting BytesSetting(std::string_view name, std::string_view help, uint64_t ServeConfig::*field,
+Setting BytesSetting(std::string_view name, std::string_view help, uint64_t ServeConfig::* field,
                      uint64_t low, uint64_t high) {
   return {.name = name,
           .value_name = "BYTES",
@@ -120,7 +120,7 @@ Setting BytesSetting(std::string_view name, std::string_view help, uint64_t Serv
 }
 
 template <typename T>
-Setting IntegerLimitSetting(std::string_view name, std::string_view help, T Limits::*field,
+Setting IntegerLimitSetting(std::string_view name, std::string_view help, T Limits::* field,
                             uint64_t high) {
   return {
       .name = name,
@@ -134,7 +134,7 @@ Setting IntegerLimitSetting(std::string_view name, std::string_view help, T Limi
       .show = [field](const ServeConfig& config) { return std::to_string(config.limits.*field); }};
 }
 
-Setting ByteLimitSetting(std::string_view name, std::string_view help, size_t Limits::*field,
+Setting ByteLimitSetting(std::string_view name, std::string_view help, size_t Limits::* field,
                          uint64_t low, uint64_t high) {
   return {.name = name,
           .value_name = "BYTES",
@@ -147,7 +147,7 @@ Setting ByteLimitSetting(std::string_view name, std::string_view help, size_t Li
 }
 
 Setting AddressListSetting(std::string_view name, std::string_view help,
-                           std::vector<std::string> ServeConfig::*field) {
+                           std::vector<std::string> ServeConfig::* field) {
   return {.name = name,
           .value_name = "HOST:PORT,...",
           .help = help,
@@ -207,7 +207,7 @@ Status ParseInternalListen(std::string_view value, ServeConfig* config) {
   return OkStatus();
 }
 
-Setting BoolSetting(std::string_view name, std::string_view help, bool ServeConfig::*field) {
+Setting BoolSetting(std::string_view name, std::string_view help, bool ServeConfig::* field) {
   return {.name = name,
           .value_name = "",
           .help = help,
@@ -570,8 +570,8 @@ std::vector<Setting> ResourceSettings() {
   };
 }
 
-Setting PemFileSetting(std::string_view name, std::string_view help, TlsFiles ServeConfig::*files,
-                       std::string TlsFiles::*field) {
+Setting PemFileSetting(std::string_view name, std::string_view help, TlsFiles ServeConfig::* files,
+                       std::string TlsFiles::* field) {
   return {.name = name,
           .value_name = "FILE",
           .help = help,

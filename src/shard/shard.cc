@@ -76,7 +76,7 @@ using User = ShardLoader::User;
 
 // Returns a part of the shard's StoreState, without loading the shard.
 template <typename Part>
-Part StoredPart(const ShardLoader& loader, Part StoreState::*part) {
+Part StoredPart(const ShardLoader& loader, Part StoreState::* part) {
   const ShardLoader::Current now = loader.current();
   if (now.state == nullptr) return now.summary->state.*part;
   return now.state->view()->state.*part;

@@ -19,7 +19,7 @@ constexpr uint64_t kIndexBytesPerIdleSecond = 32 << 20;
 
 // Returns the positions in `collections`, from the largest `saving` to the smallest.
 std::vector<size_t> OrderBy(std::span<const shard::IndexSizes> collections,
-                            uint64_t shard::IndexSizes::*saving) {
+                            uint64_t shard::IndexSizes::* saving) {
   std::vector<size_t> order(collections.size());
   std::iota(order.begin(), order.end(), 0);
   std::stable_sort(order.begin(), order.end(), [&](size_t a, size_t b) {

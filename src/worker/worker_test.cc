@@ -38,9 +38,8 @@ TEST_F(WorkerTest, WritesAreImmediatelyReadable) {
   Select all;
   all.payload = all.vectors = true;
   const std::vector<PointId> ids = {PointId(uint64_t{3}), PointId(uint64_t{9})};
-  const auto response = SyncCall<cluster::GetResponse>([&](auto done) {
-    worker_->Get({RouteTo(16), {}, ids, all}, std::move(done));
-  });
+  const auto response = SyncCall<cluster::GetResponse>(
+      [&](auto done) { worker_->Get({RouteTo(16), {}, ids, all}, std::move(done)); });
   ASSERT_TRUE(response.ok()) << response.status();
   ASSERT_EQ(response->records.size(), 1u);
   EXPECT_EQ(response->records[0].payload, "{\"id\":1}");
@@ -479,10 +478,7 @@ TEST_F(WorkerTest, ReportsEachDirectoryGenerationToPlacementDriver) {
        .host = host_.get(),
        .placement = &placement_,
        .metrics = &metrics_,
-       .generation =
-           [&] {
-             return cluster::StoreGeneration{number, 7, 0};
-           },
+       .generation = [&] { return cluster::StoreGeneration{number, 7, 0}; },
        .on_generation_acknowledged = [&](const auto& generation) { acked = generation.number; }});
   ASSERT_TRUE(Eventually([&] { return acked == 1; }));
   number = 2;
@@ -773,9 +769,8 @@ TEST_F(WorkerTest, PayloadChangeSizeIsLimited) {
 TEST_F(WorkerTest, VerifyReturnsHashAtMarkerEntry) {
   StartWith({Collection("a", {10})});
   ASSERT_TRUE(Upsert(10, {MakePoint(1), MakePoint(2)}).ok());
-  const auto mark = SyncCall<cluster::AppendMarkerResult>([&](auto done) {
-    worker_->AppendMarker({RouteTo(10), kNoDeadline}, std::move(done));
-  });
+  const auto mark = SyncCall<cluster::AppendMarkerResult>(
+      [&](auto done) { worker_->AppendMarker({RouteTo(10), kNoDeadline}, std::move(done)); });
   ASSERT_TRUE(mark.ok()) << mark.status();
   ASSERT_TRUE(Upsert(10, {MakePoint(3)}).ok());
   const auto verify = [&](cluster::VerifyRequest request) {

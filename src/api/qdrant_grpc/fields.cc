@@ -59,9 +59,8 @@ StatusOr<NamedVector> ToMultivector(const pb::MultiDenseVector& in) {
 
 StatusOr<NamedVector> ConvertDocument(const pb::Document& document, TextRole role) {
   VECTRON_ASSIGN_OR_RETURN(const std::string options, ToJsonObject(document.options()));
-  return gateway::RunDecoder([&] {
-    return rest::DecodeDocument({document.text(), document.model()}, options, role);
-  });
+  return gateway::RunDecoder(
+      [&] { return rest::DecodeDocument({document.text(), document.model()}, options, role); });
 }
 
 // Converts the vector variants (dense, sparse, multivector, document) that pb::Vector and

@@ -98,7 +98,7 @@ std::string Describe(const v1::ReshardingStatus& resharding) {
   return fmt::format("{} {} into {}: {}", sources.size() < targets.size() ? "splitting" : "merging",
                      shards, fmt::join(targets, ", "),
                      resharding.stage() == v1::ReshardingStatus::STAGE_SWITCHING ? "switching"
-                     : percent == 100                                            ? "indexing"
+                     : percent == 100 ? "indexing"
                                       : fmt::format("{}% copied", percent));
 }
 

@@ -134,7 +134,7 @@ class PosixFileSystem : public LogFileSystem {
   StatusOr<std::shared_ptr<LogFile>> Open(const std::string& path) override {
     const int fd = open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
     if (fd < 0) return ReadErrorFromErrno("opening", path);
-    struct stat info {};
+    struct stat info{};
     if (fstat(fd, &info) != 0) {
       const Status status = FromErrno("opening", path);
       close(fd);
@@ -179,7 +179,7 @@ class PosixFileSystem : public LogFileSystem {
   }
 
   StatusOr<Space> GetSpace(const std::string& dir) override {
-    struct statvfs info {};
+    struct statvfs info{};
     if (statvfs(dir.c_str(), &info) != 0) return FromErrno("checking the free space of", dir);
     return Space{info.f_bavail * info.f_frsize, info.f_blocks * info.f_frsize};
   }

@@ -451,20 +451,20 @@ void ProbeModels(Core* core, const CollectionConfig* before, CollectionConfig* c
     return done(OkStatus());
   }
   if (Status status = ValidateModelName(field->model); !status.ok()) return done(status);
-  CallEmbedder(
-      *core,
-      {.model = field->model,
-       .texts = {std::make_shared<TextInput>(TextInput{.text = "dimension"})},
-       .dimension = field->dimension,
-       .deadline = deadline},
-      [=, done = std::move(done)](const StatusOr<Embeddings>& vectors) mutable {
-        if (!vectors.ok()) return done(vectors.status());
-        const Status fits = CheckDatatype(field->datatype, {field->name, field->model}, *vectors);
-        if (!fits.ok()) return done(fits);
-        field->dimension = static_cast<uint32_t>(vectors->front().size());
-        const auto next = static_cast<size_t>(field - config->vectors.begin()) + 1;
-        ProbeModels(core, before, config, deadline, std::move(done), next);
-      });
+  CallEmbedder(*core,
+               {.model = field->model,
+                .texts = {std::make_shared<TextInput>(TextInput{.text = "dimension"})},
+                .dimension = field->dimension,
+                .deadline = deadline},
+               [=, done = std::move(done)](const StatusOr<Embeddings>& vectors) mutable {
+                 if (!vectors.ok()) return done(vectors.status());
+                 const Status fits =
+                     CheckDatatype(field->datatype, {field->name, field->model}, *vectors);
+                 if (!fits.ok()) return done(fits);
+                 field->dimension = static_cast<uint32_t>(vectors->front().size());
+                 const auto next = static_cast<size_t>(field - config->vectors.begin()) + 1;
+                 ProbeModels(core, before, config, deadline, std::move(done), next);
+               });
 }
 
 }  // namespace vectron::gateway

@@ -51,7 +51,7 @@ StatusOr<std::string> IndexFileReader::Read(uint64_t offset, size_t size_bytes,
 StatusOr<IndexFileReader::Directory> IndexFileReader::ReadDirectory(std::string_view magic,
                                                                     uint32_t format) const {
   VECTRON_RETURN_IF_ERROR(status_);
-  struct stat info {};
+  struct stat info{};
   if (fstat(fd_, &info) != 0) return LastError();
   const auto file_bytes = static_cast<uint64_t>(info.st_size);
   if (file_bytes < sizeof(uint64_t)) return Corruption(path_ + " is truncated");

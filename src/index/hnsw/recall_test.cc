@@ -93,9 +93,7 @@ Data WideDimensionAndOutlier() {
 
 const Case kCases[] = {
     {"Plain", Metric::kL2,
-     [] {
-       return Data{Gaussian(kCount, kDimension, 1), Gaussian(50, kDimension, 2)};
-     }},
+     [] { return Data{Gaussian(kCount, kDimension, 1), Gaussian(50, kDimension, 2)}; }},
     {"OneOutlier", Metric::kL2, [] { return OneOutlier(1e6); }},
     {"OneOutlierDot", Metric::kDot, [] { return OneOutlier(1e6); }},
     {"LateOutlierDot", Metric::kDot,
@@ -135,9 +133,7 @@ const Case kCases[] = {
            Gaussian(50, kDimension, 2, 1e-3)};
      }},
     {"PlainManhattan", Metric::kManhattan,
-     [] {
-       return Data{Gaussian(kCount, kDimension, 1), Gaussian(50, kDimension, 2)};
-     }},
+     [] { return Data{Gaussian(kCount, kDimension, 1), Gaussian(50, kDimension, 2)}; }},
     {"OneOutlierManhattan", Metric::kManhattan, [] { return OneOutlier(1e6); }},
     {"CommonOffsetManhattan", Metric::kManhattan, [] { return CommonOffset(.01); }},
     {"SmallThenLargeVarianceManhattan", Metric::kManhattan,
@@ -148,9 +144,7 @@ const Case kCases[] = {
      1100},
     {"WideDimensionAndOutlierManhattan", Metric::kManhattan, WideDimensionAndOutlier},
     {"QueriesFarFromAll", Metric::kL2,
-     [] {
-       return Data{Gaussian(kCount, kDimension, 1), Gaussian(50, kDimension, 2, 100)};
-     }},
+     [] { return Data{Gaussian(kCount, kDimension, 1), Gaussian(50, kDimension, 2, 100)}; }},
 };
 
 TEST(QuantizationNoise, EstimatesBiasNoiseAndRecallLoss) {

@@ -14,13 +14,13 @@ constexpr size_t kRunSizeFactor = 4;
 bool HasLowerMember(const Edit& a, const Edit& b) { return a.member < b.member; }
 
 // Returns the position of the first edit whose `key` is at least `value`.
-size_t LowerBound(std::span<const Edit> edits, Number Edit::*key, Number value) {
+size_t LowerBound(std::span<const Edit> edits, Number Edit::* key, Number value) {
   const auto found = std::partition_point(edits.begin(), edits.end(),
                                           [&](const Edit& edit) { return edit.*key < value; });
   return static_cast<size_t>(found - edits.begin());
 }
 
-const Edit* FindEdit(std::span<const Edit> edits, Number Edit::*key, Number value) {
+const Edit* FindEdit(std::span<const Edit> edits, Number Edit::* key, Number value) {
   if (value < edits.front().*key || value > edits.back().*key) return nullptr;
   const Edit& found = edits[LowerBound(edits, key, value)];
   return found.*key == value ? &found : nullptr;

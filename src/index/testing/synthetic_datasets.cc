@@ -112,8 +112,7 @@ SyntheticDataset Outliers(size_t count, size_t query_count, Random& random) {
   const Rows centers = NormalRows(100, kDimension, 1, random);
   SyntheticDataset data{.dimension = kDimension};
   data.base = SampleAround(centers, kDimension, 0.5, count, random);
-  InjectOutliers(
-      kOutlierPeriod, [&] { return NormalRows(1, kDimension, 5, random); }, &data);
+  InjectOutliers(kOutlierPeriod, [&] { return NormalRows(1, kDimension, 5, random); }, &data);
   data.queries = SampleAround(centers, kDimension, 0.5, query_count, random);
   return data;
 }
@@ -139,8 +138,7 @@ SyntheticDataset OffTopic(size_t count, size_t query_count, Random& random) {
   const Rows topics = NormalRows(200, kDimension, 1, random);
   SyntheticDataset data{.metric = Metric::kCosine, .dimension = kDimension};
   data.base = SampleAround(topics, kDimension, 0.5, count, random);
-  InjectOutliers(
-      kOutlierPeriod, [&] { return NormalRows(1, kDimension, 1, random); }, &data);
+  InjectOutliers(kOutlierPeriod, [&] { return NormalRows(1, kDimension, 1, random); }, &data);
   data.queries = SampleAround(topics, kDimension, 0.5, query_count, random);
   return data;
 }
@@ -164,8 +162,7 @@ SyntheticDataset FewLargeNorms(size_t count, size_t query_count, Random& random)
   constexpr size_t kOutlierPeriod = 200;
   SyntheticDataset data{.metric = Metric::kDot, .dimension = kDimension};
   data.base = NormalRows(count, kDimension, 1, random);
-  InjectOutliers(
-      kOutlierPeriod, [&] { return NormalRows(1, kDimension, 10, random); }, &data);
+  InjectOutliers(kOutlierPeriod, [&] { return NormalRows(1, kDimension, 10, random); }, &data);
   data.queries = NormalRows(query_count, kDimension, 1, random);
   return data;
 }

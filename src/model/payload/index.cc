@@ -85,7 +85,7 @@ constexpr Language kLanguages[] = {
 };
 
 // Validates `*name`, and replaces a language code with the language's name.
-Status NormalizeLanguage(std::string_view what, bool Language::*is_supported, std::string* name) {
+Status NormalizeLanguage(std::string_view what, bool Language::* is_supported, std::string* name) {
   std::vector<std::string_view> valid_names;
   for (const Language& language : kLanguages) {
     if (!(language.*is_supported)) continue;

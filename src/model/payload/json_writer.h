@@ -43,7 +43,8 @@ class JsonWriter {
     return id.is_number() ? Value(id.number()) : Value(id.text());
   }
   template <typename T>
-  requires std::is_arithmetic_v<T> JsonWriter& Value(T value) {
+    requires std::is_arithmetic_v<T>
+  JsonWriter& Value(T value) {
     MaybeAppendComma();
     if constexpr (std::is_same_v<T, bool>) {
       out_->append(value ? "true" : "false");

@@ -124,8 +124,7 @@ class TextAnalyzer::Tokenization {
     const auto emit = [this](std::string_view word) { EmitWord(word); };
     switch (analyzer_.analysis_.tokenizer) {
       case Tokenizer::kWhitespace:
-        return Split(
-            text, [](int32_t c) { return !IsWhiteSpace(c); }, emit);
+        return Split(text, [](int32_t c) { return !IsWhiteSpace(c); }, emit);
       case Tokenizer::kMultilingual:
         return Split(text, IsWordCharacter, [&](std::string_view word) {
           if (!HasSpacelessScript(word)) return AnalyzeSpacedWord(word);

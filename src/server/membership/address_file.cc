@@ -25,7 +25,7 @@ std::string AddressesPath(const std::string& dir) { return dir + "/addresses"; }
 // - The inode number of the data directory's FORMAT file, which changes if the directory is copied.
 // - The DNS search domains, which may change if a volume snapshot is mounted elsewhere.
 std::string DnsScope(const std::string& dir) {
-  struct stat format {};
+  struct stat format{};
   stat((dir + "/FORMAT").c_str(), &format);
   std::string scope = std::to_string(format.st_ino);
   std::ifstream config("/etc/resolv.conf");

@@ -32,7 +32,7 @@ int64_t UptimeMs(const Clock& clock) {
 
 cluster::TimeRecord EstimateLastRun(const std::string& dir, const Clock& clock) {
   // A running node writes its generation every few minutes.
-  struct stat file {};
+  struct stat file{};
   const bool has_run = stat((dir + "/generation").c_str(), &file) == 0;
   cluster::TimeRecord record;
   record.set_trusted_ms(has_run ? int64_t{file.st_mtim.tv_sec} * 1000 : clock.WallTimeMs());

@@ -129,9 +129,7 @@ TEST(CommandTest, InvalidDescriptorIsCorruption) {
            [](ShardDescriptor* d) { d->vectors[0].metric = static_cast<Metric>(77); },
            [](ShardDescriptor* d) { d->vectors[0].quantization = static_cast<Quantization>(77); },
            [](ShardDescriptor* d) { d->vectors[0].index.set_m(1 << 20); },
-           [](ShardDescriptor* d) {
-             d->range = {2, 1};
-           },
+           [](ShardDescriptor* d) { d->range = {2, 1}; },
            [](ShardDescriptor* d) { d->version = 0; },
        }) {
     ShardDescriptor descriptor = SampleDescriptor();

@@ -168,7 +168,7 @@ Status WriteStage::CheckUsage(const std::string& tenant, const TenantEntry& chan
       std::partition_point(header_.quotas.begin(), header_.quotas.end(),
                            [&](const TenantUsage& other) { return other.tenant < tenant; });
   if (quota == header_.quotas.end() || quota->tenant != tenant) return OkStatus();
-  const auto check = [&](int64_t TenantEntry::*amount, uint64_t limit, std::string_view unit) {
+  const auto check = [&](int64_t TenantEntry::* amount, uint64_t limit, std::string_view unit) {
     const auto total = static_cast<uint64_t>(entry.*amount + change.*amount);
     if (limit == 0 || change.*amount <= 0 || total <= limit) return OkStatus();
     return MakeError(

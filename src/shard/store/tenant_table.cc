@@ -203,8 +203,7 @@ StatusOr<uint64_t> TenantTable::Recount(const std::function<Status()>& check_can
 
 StatusOr<int64_t> TenantTable::MeasureBytes(const std::string& tenant) const {
   Entries counted = {{tenant, TenantEntry{.rule = UsageRule::kExact}}};
-  VECTRON_RETURN_IF_ERROR(Count(
-      tenant, [] { return OkStatus(); }, &counted));
+  VECTRON_RETURN_IF_ERROR(Count(tenant, [] { return OkStatus(); }, &counted));
   return counted[tenant].size_bytes;
 }
 

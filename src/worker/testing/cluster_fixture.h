@@ -122,9 +122,8 @@ class ClusterFixture : public ::testing::Test {
     if (read.deadline == kNoDeadline) {
       read.deadline = SystemRuntime().Now() + std::chrono::seconds(10);
     }
-    auto response = SyncCall<cluster::CountResponse>([&](auto done) {
-      WorkerOf(node).Count({{shard, 1}, read}, std::move(done));
-    });
+    auto response = SyncCall<cluster::CountResponse>(
+        [&](auto done) { WorkerOf(node).Count({{shard, 1}, read}, std::move(done)); });
     if (!response.ok()) return response.status();
     return response->stats.point_count;
   }

@@ -117,9 +117,8 @@ class WorkerFixture : public ::testing::Test {
     return Search({RouteTo(shard), {}, std::vector<SearchQuery>{query}, {}});
   }
   StatusOr<uint64_t> Count(uint64_t shard, cluster::ReadOptions read = {}) {
-    auto response = SyncCall<cluster::CountResponse>([&](auto done) {
-      worker_->Count({RouteTo(shard), read}, std::move(done));
-    });
+    auto response = SyncCall<cluster::CountResponse>(
+        [&](auto done) { worker_->Count({RouteTo(shard), read}, std::move(done)); });
     if (!response.ok()) return response.status();
     return response->stats.point_count;
   }

@@ -646,16 +646,13 @@ TEST_F(HttpServerTest, ServesTls) {
 TEST(HttpServerStartTest, ReportsListenErrors) {
   for (const std::string listen :
        {"", "localhost", ":80", "127.0.0.1:x", "127.0.0.1:70000", "::1", "[::1:80", "::1:80"}) {
-    HttpServer server(
-        {.listen = listen}, [](const HttpExchangePtr&) {}, &SystemRuntime());
+    HttpServer server({.listen = listen}, [](const HttpExchangePtr&) {}, &SystemRuntime());
     EXPECT_EQ(ReasonOf(server.Start()), Reason::kInvalidArgument) << listen;
   }
-  HttpServer first(
-      {.listen = "127.0.0.1:0"}, [](const HttpExchangePtr&) {}, &SystemRuntime());
+  HttpServer first({.listen = "127.0.0.1:0"}, [](const HttpExchangePtr&) {}, &SystemRuntime());
   ASSERT_TRUE(first.Start().ok());
   const std::string used_address = fmt::format("127.0.0.1:{}", first.port());
-  HttpServer second(
-      {.listen = used_address}, [](const HttpExchangePtr&) {}, &SystemRuntime());
+  HttpServer second({.listen = used_address}, [](const HttpExchangePtr&) {}, &SystemRuntime());
   const Status status = second.Start();
   EXPECT_EQ(ReasonOf(status), Reason::kUnavailable);
   EXPECT_THAT(std::string(status.message()), HasSubstr("cannot listen on " + used_address));

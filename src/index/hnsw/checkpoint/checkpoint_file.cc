@@ -23,7 +23,7 @@ Status CheckpointFile::CorruptionErrorAt(uint64_t offset, std::string_view what)
 
 Status CheckpointFile::OpenHeader() {
   fd_ = open(path_.c_str(), O_RDONLY | O_CLOEXEC);
-  struct stat stat {};
+  struct stat stat{};
   if (fd_ < 0 || fstat(fd_, &stat) != 0) {
     return Internal(fmt::format("cannot open checkpoint {}: {}", path_, std::strerror(errno)));
   }

@@ -48,9 +48,8 @@ using Content = std::map<Slot, std::pair<uint64_t, std::vector<float>>>;
 
 Content ContentOf(const Hnsw& index) {
   Content content;
-  index.ForEachLive([&](Slot slot, uint64_t label) {
-    content[slot] = {label, index.GetVector(slot).value()};
-  });
+  index.ForEachLive(
+      [&](Slot slot, uint64_t label) { content[slot] = {label, index.GetVector(slot).value()}; });
   return content;
 }
 
