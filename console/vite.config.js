@@ -41,7 +41,7 @@ export default defineConfig({
     assetsInlineLimit: 0,
     reportCompressedSize: false,
     chunkSizeWarningLimit: 1000,
-    rollupOptions: {
+    rolldownOptions: {
       onwarn(warning, warn) {
         // Libraries mark their modules with "use client", which matters only to server rendering.
         if (warning.code !== "MODULE_LEVEL_DIRECTIVE") warn(warning);
