@@ -1,16 +1,16 @@
 module clientcheck
 
-go 1.24.0
+go 1.27
 
 require (
-	github.com/qdrant/go-client v1.17.1
-	google.golang.org/grpc v1.78.0
+	github.com/qdrant/go-client v1.19.0
+	google.golang.org/grpc v1.86.0
 )
 
 require (
-	golang.org/x/net v0.50.0 // indirect
-	golang.org/x/sys v0.41.0 // indirect
-	golang.org/x/text v0.34.0 // indirect
-	google.golang.org/genproto/googleapis/rpc v0.0.0-20260209200024-4cfbd4190f57 // indirect
-	google.golang.org/protobuf v1.36.11 // indirect
+	golang.org/x/net v0.65.0 // indirect
+	golang.org/x/sys v0.51.0 // indirect
+	golang.org/x/text v0.45.0 // indirect
+	google.golang.org/genproto/googleapis/rpc v0.0.0-20261221170044-6871568f69e5 // indirect
+	google.golang.org/protobuf v1.36.12 // indirect
 )
