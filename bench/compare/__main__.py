@@ -253,7 +253,7 @@ def _commit(arguments):
     try:
         version = run(arguments.binary["vectron"], "version", "--json", timeout_s=5)
         commit, dash, dirty = json.loads(version)["revision"].partition("-")
-    except (BenchError, ValueError):
+    except BenchError, ValueError:
         return None  # If the binary is needed, its cells fail with the reason.
     return None if commit == "unknown" else commit[:8] + dash + dirty
 

@@ -87,13 +87,13 @@ def load_model():
 
     with safe_open(hf_hub_download(MODEL, "model.safetensors"), "np") as weights:
         table = weights.get_tensor("embeddings.word_embeddings.weight")
-    tokenizer = Tokenizer.from_file(hf_hub_download(MODEL, "tokenizer.json"))
-    tokenizer.no_padding()
+    tokenizer = Tokenizer.from_file(hf_hub_download(MODEL, "tokenizer.json")).compile()
 
     def embed_words(words):
         vectors = np.empty((len(words), table.shape[1]), np.float32)
         for vector, word in zip(vectors, words):
-            table[tokenizer.encode(word, add_special_tokens=False).ids].mean(axis=0, out=vector)
+            tokens = tokenizer.encode(word, add_special_tokens=False, padding=None)
+            table[tokens.ids].mean(axis=0, out=vector)
         return vectors
 
     return embed_words

@@ -49,7 +49,7 @@ class LanceDbEngine(Engine):
             pickle.dump((method, arguments), self.process.stdin)
             self.process.stdin.flush()
             return pickle.load(self.process.stdout)
-        except (EOFError, BrokenPipeError):
+        except EOFError, BrokenPipeError:
             raise BenchError(f"{self.name} exited with {self.process.wait()}") from None
 
     def load(self):

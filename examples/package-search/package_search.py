@@ -15,7 +15,7 @@ import numpy as np
 import onnxruntime
 from huggingface_hub import hf_hub_download
 from qdrant_client import QdrantClient, models
-from tokenizers import Tokenizer
+from tokenizers import Padding, Tokenizer, Truncation
 from tqdm import tqdm
 
 COLLECTION = "packages"
@@ -24,15 +24,13 @@ MODEL = "Xenova/all-MiniLM-L6-v2"
 
 class Embedder:
     def __init__(self):
-        self.tokenizer = Tokenizer.from_file(hf_hub_download(MODEL, "tokenizer.json"))
-        self.tokenizer.enable_truncation(128)
-        self.tokenizer.enable_padding()
+        self.tokenizer = Tokenizer.from_file(hf_hub_download(MODEL, "tokenizer.json")).compile()
         self.session = onnxruntime.InferenceSession(
             hf_hub_download(MODEL, "onnx/model_quantized.onnx")
         )
 
     def __call__(self, texts):
-        encoded = self.tokenizer.encode_batch(texts)
+        encoded = self.tokenizer.encode_batch(texts, padding=Padding(), truncation=Truncation(128))
         mask = np.array([e.attention_mask for e in encoded], dtype=np.int64)
         ids = np.array([e.ids for e in encoded], dtype=np.int64)
         tokens = self.session.run(

@@ -64,7 +64,7 @@ def __getattr__(name):
     return getattr(importlib.import_module(_LAZY_MODULES[name]), name)
 
 
-def connect(url=None, *, api_key=None, ca_cert=None, grpc_port=None, **client_options) -> "Client":
+def connect(url=None, *, api_key=None, ca_cert=None, grpc_port=None, **client_options) -> Client:
     """Returns a client for a running server, or for any gateway of a cluster. It sends no request.
 
     Args:
@@ -85,12 +85,12 @@ def connect(url=None, *, api_key=None, ca_cert=None, grpc_port=None, **client_op
     return Client(url=url, api_key=api_key, ca_cert=ca_cert, grpc_port=grpc_port, **client_options)
 
 
-async def connect_async(url=None, **options) -> "AsyncClient":
+async def connect_async(url=None, **options) -> AsyncClient:
     """Like `connect`, but returns an asynchronous client."""
     return await _make_async(connect, url, options)
 
 
-async def open_async(path, **options) -> "AsyncClient":
+async def open_async(path, **options) -> AsyncClient:
     """Like `open`, but returns an asynchronous client."""
     return await _make_async(open, path, options)
 
@@ -104,7 +104,7 @@ async def _make_async(function, location, options):
     )
 
 
-def open(path, *, settings=None, api_key=None, startup_timeout=600, **client_options) -> "Client":
+def open(path, *, settings=None, api_key=None, startup_timeout=600, **client_options) -> Client:
     """Returns a ready client for the database in the directory `path`.
 
     Creates the directory if it is missing. Starts a server for it, or joins the one that already

@@ -116,7 +116,7 @@ class Client(QdrantClient):
             )
 
     @property
-    def api(self) -> "Api":
+    def api(self) -> Api:
         """Every route of the REST API, with all of its options."""
         from vectron.api import Api
 
@@ -285,7 +285,7 @@ class AsyncClient(AsyncQdrantClient):
             )
 
     @property
-    def api(self) -> "AsyncApi":
+    def api(self) -> AsyncApi:
         """Every route of the REST API, with all of its options."""
         from vectron.api import AsyncApi
 

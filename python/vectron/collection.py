@@ -10,7 +10,7 @@ import numbers
 import time
 import warnings
 from collections.abc import Callable, Coroutine, Iterable, Mapping
-from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Literal
 
 import msgspec
 from numpy.typing import ArrayLike
@@ -30,8 +30,8 @@ if TYPE_CHECKING:
 
     from vectron.api import Filter
 
-Distance: TypeAlias = Literal["Cosine", "Dot", "Euclid", "Manhattan"]
-Id: TypeAlias = int | str
+type Distance = Literal["Cosine", "Dot", "Euclid", "Manhattan"]
+type Id = int | str
 
 _BATCH_SIZE = 1000
 _TEXT_BATCH_SIZE = 64
@@ -61,7 +61,7 @@ class Results(list[Hit]):
             )
         return rows
 
-    def to_pandas(self) -> "pandas.DataFrame":
+    def to_pandas(self) -> pandas.DataFrame:
         """Returns a data frame with the columns of `to_dicts`."""
         import pandas
 
@@ -185,7 +185,7 @@ class Collection:
         *,
         limit: int = 10,
         where: Mapping[str, Any] | None = None,
-        filter: "Filter | Convertible | None" = None,
+        filter: Filter | Convertible | None = None,
         using: str | None = None,
         recall: float | None = None,
         with_vectors: bool = False,
@@ -225,7 +225,7 @@ class Collection:
         ids: Iterable[Id] | None = None,
         *,
         where: Mapping[str, Any] | None = None,
-        filter: "Filter | Convertible | None" = None,
+        filter: Filter | Convertible | None = None,
         limit: int | None = None,
         with_vectors: bool = False,
     ) -> Results:
@@ -239,7 +239,7 @@ class Collection:
         self,
         *,
         where: Mapping[str, Any] | None = None,
-        filter: "Filter | Convertible | None" = None,
+        filter: Filter | Convertible | None = None,
     ) -> int:
         """Returns the exact number of points that match."""
         return self._post("count", {"filter": _combined(where, filter)})["count"]
@@ -249,7 +249,7 @@ class Collection:
         ids: Iterable[Id] | None = None,
         *,
         where: Mapping[str, Any] | None = None,
-        filter: "Filter | Convertible | None" = None,
+        filter: Filter | Convertible | None = None,
     ) -> None:
         """Deletes the points that match all arguments. At least one must restrict them."""
         if restricts(_combined(where, filter) or {}):
@@ -266,7 +266,7 @@ class Collection:
         threshold: float,
         *,
         where: Mapping[str, Any] | None = None,
-        filter: "Filter | Convertible | None" = None,
+        filter: Filter | Convertible | None = None,
         using: str | None = None,
     ) -> list[list[Id]]:
         """Returns the ids in each group of near-duplicates, the largest group first.
@@ -378,13 +378,9 @@ class Collection:
             return None
 
 
-_Arguments = ParamSpec("_Arguments")
-_Result = TypeVar("_Result")
-
-
-def _in_thread(
-    method: Callable[Concatenate[Collection, _Arguments], _Result],
-) -> Callable[Concatenate["AsyncCollection", _Arguments], Coroutine[Any, Any, _Result]]:
+def _in_thread[**Arguments, Result](
+    method: Callable[Concatenate[Collection, Arguments], Result],
+) -> Callable[Concatenate[AsyncCollection, Arguments], Coroutine[Any, Any, Result]]:
     @functools.wraps(method)
     async def run(self, *args, **kwargs):
         return await asyncio.to_thread(method, self._blocking, *args, **kwargs)

@@ -13,7 +13,7 @@ import pathlib
 import numpy as np
 from huggingface_hub import snapshot_download
 from safetensors.numpy import load_file
-from tokenizers import Tokenizer
+from tokenizers import Tokenizer, Truncation
 
 _FILES = ["config.json", "tokenizer.json", "model.safetensors"]
 
@@ -44,13 +44,15 @@ class CrossEncoder:
         directory = _download(name, cache_dir)
         self._config = json.loads((directory / "config.json").read_bytes())
         self._weights = load_file(directory / "model.safetensors")
-        self.tokenizer = Tokenizer.from_file(str(directory / "tokenizer.json"))
-        self.tokenizer.no_padding()
-        self.tokenizer.enable_truncation(self._config["max_position_embeddings"])
+        self.token_count_max = self._config["max_position_embeddings"]
+        tokenizer = Tokenizer.from_file(directory / "tokenizer.json")
+        tokenizer.padding = None
+        tokenizer.truncation = Truncation(self.token_count_max)
+        self.tokenizer = tokenizer.compile()
 
     def rerank(self, query, documents):
         """Returns a logit for each document. A pair that is too long is truncated."""
-        return [self._score(self.tokenizer.encode(query, document)) for document in documents]
+        return [self._score(self.tokenizer.encode((query, document))) for document in documents]
 
     def _score(self, tokens):
         def embedding(kind, ids):

@@ -114,14 +114,15 @@ def _require_listed(name, model_class, default):
 
 
 def _report_truncation(name, model, inputs):
-    """Logs how many of `inputs`, which are texts or pairs of texts, the model has read only in part.
+    """Logs how many of `inputs`, which are texts or pairs of texts, reach the model's limit.
 
-    The protocols have no way to tell the caller.
+    The protocols have no way to tell the caller that the model did not read the rest.
     """
     if tokenizer := getattr(getattr(model, "model", model), "tokenizer", None):
-        if cut := [each for each in tokenizer.encode_batch(inputs) if each.overflowing]:
+        limit = getattr(model, "token_count_max", None) or tokenizer.truncation["max_length"]
+        if cut := sum(sum(each.attention_mask) == limit for each in tokenizer.encode_batch(inputs)):
             print(
-                f"warning: {name} read only the first {len(cut[0])} tokens of {len(cut)} of "
+                f"warning: {name} read only the first {limit} tokens of {cut} of "
                 f"{len(inputs)} texts. Split long texts into chunks.",
                 file=sys.stderr,
                 flush=True,

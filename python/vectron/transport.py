@@ -9,7 +9,7 @@ import contextlib
 import dataclasses
 import datetime
 import urllib.parse
-from typing import BinaryIO, TypeAlias
+from typing import BinaryIO
 
 import httpx
 import numpy as np
@@ -20,7 +20,7 @@ from vectron.data.errors import RequestFailed
 from vectron.data.rest import response_error
 
 # What a request can have in place of a dict or a list: one of Qdrant's models, or an array.
-Convertible: TypeAlias = pydantic.BaseModel | np.ndarray
+type Convertible = pydantic.BaseModel | np.ndarray
 
 TIMEOUT_MARGIN_S = 10  # The server must time out first, because it can say what the outcome is.
 # The key in httpx.Request.extensions that tells middleware not to read this module's responses.

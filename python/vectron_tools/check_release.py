@@ -82,7 +82,7 @@ class Checks:
         """Returns the "status" of `step`, and its "seconds" if it has run."""
         try:
             result = json.loads((self._directory / f"{step}.json").read_text())
-        except (FileNotFoundError, json.JSONDecodeError):
+        except FileNotFoundError, json.JSONDecodeError:
             return {"status": "not run"}
         if result["sources"] != source_digest(self._root, step):
             result["status"] += " on other sources"

@@ -50,7 +50,7 @@ class _ExternalProcess:
         try:
             command = pathlib.Path(f"/proc/{self.pid}/cmdline").read_bytes().split(b"\0")
             state = pathlib.Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()[0]
-        except (FileNotFoundError, ProcessLookupError):
+        except FileNotFoundError, ProcessLookupError:
             return 0
         # The pid may have been reused, so check the command line too.
         return None if state != "Z" and self._data_dir.encode() in command else 0

@@ -20,10 +20,8 @@ _HEADER = '''"""Every route of Vectron's REST API, as `client.api` offers it, an
 This file is generated from the OpenAPI document. See docs/guides/python.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator
-from typing import Any, BinaryIO, Literal, Required, TypeAlias, TypedDict
+from typing import Any, BinaryIO, Literal, Required, TypedDict
 
 from vectron.transport import AsyncTransport, Call, Convertible, Transport
 '''
@@ -88,8 +86,7 @@ class _Generator:
         self._document = document
         self._schemas = document["components"]["schemas"]
         self._classes = {}  # by name, the schema of each TypedDict
-        self._aliases = {}  # by name, each after those that it uses
-        self._unfinished = set()  # the aliases that are being defined
+        self._aliases = {}  # by name
 
     def source(self):
         for name in self._schemas:
@@ -103,7 +100,7 @@ class _Generator:
         blocks = []
         while len(blocks) < len(self._classes):  # Defining one can add others.
             blocks.append(self._class(list(self._classes)[len(blocks)]))
-        blocks += (f"{name}: TypeAlias = {value}" for name, value in self._aliases.items())
+        blocks += (f"type {name} = {value}" for name, value in self._aliases.items())
         for prefix, bodies in zip(("", "Async"), zip(*methods)):
             members = [
                 '"""One method for each operation. It returns the whole JSON of the response."""',
@@ -132,12 +129,9 @@ class _Generator:
         if "properties" in schema:
             self._classes[name] = schema
             return f"{name} | None" if schema.get("nullable") else name
-        if name in self._unfinished:
-            return "Any"  # Before Python 3.12, an alias cannot refer to itself.
         if name not in self._aliases:
-            self._unfinished.add(name)
+            self._aliases[name] = None  # It may refer to itself.
             self._aliases[name] = self._annotation(schema, name)
-            self._unfinished.remove(name)
         return name
 
     def _annotation(self, schema, name):

@@ -137,7 +137,7 @@ class Server:
             # delay another server's requests.
             self.process = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=env, process_group=0
-            )  # process_group requires Python 3.11
+            )
 
     def start(self, timeout_s=60):
         self.spawn()

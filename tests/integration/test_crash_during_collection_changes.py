@@ -31,7 +31,7 @@ class Client(threading.Thread):
         try:
             while True:
                 self.cycle()
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             pass  # the server is gone
 
     def call(self, method, path, body=None):

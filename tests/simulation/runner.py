@@ -71,12 +71,13 @@ def run_seeds(build, seeds, job_count, traces, planted_bug=""):
     _, file_count_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (file_count_max, file_count_max))
     exit_on_signals()
-    cores = multiprocessing.SimpleQueue()
+    context = multiprocessing.get_context("fork")  # The workers inherit the signal handlers.
+    cores = context.SimpleQueue()
     for core in itertools.islice(itertools.cycle(os.sched_getaffinity(0)), job_count):
         cores.put(core if job_count > 1 else ctypes.CDLL(None).sched_getcpu())
     with (
         tempfile.TemporaryDirectory(prefix="vectron-", dir="/dev/shm") as scratch,
-        multiprocessing.Pool(job_count, _start_worker, [cores]) as pool,
+        context.Pool(job_count, _start_worker, [cores]) as pool,
     ):
         run = functools.partial(
             _run_seed, build.resolve(), scratch, traces, len(seeds) == 1, planted_bug

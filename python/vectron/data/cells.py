@@ -273,7 +273,7 @@ class Row(NamedTuple):
         ):
             try:
                 is_same = check()
-            except (ValueError, TypeError, LookupError, AttributeError, ArithmeticError):
+            except ValueError, TypeError, LookupError, AttributeError, ArithmeticError:
                 is_same = False  # The stored value does not even have the cell's type.
             if not is_same:
                 return f"{problem} in the collection"

@@ -183,7 +183,7 @@ class CsvFile(Table):
         row, header = 0, None
         try:
             for cells in csv.reader(lines(), delimiter=self.delimiter, strict=True):
-                # The csv module of Python 3.11 does not tell whether a cell was quoted.
+                # The csv module does not tell whether a cell with text was quoted.
                 written = cells
                 if '"' in (text := "".join(consumed)):
                     written = self._written_cell.findall(text.rstrip("\r\n"))

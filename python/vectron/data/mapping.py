@@ -254,7 +254,7 @@ def _components(record, names):
             if type(value) in (bool, str):
                 raise TypeError
             numbers.append(math.nan if value in (None, "") else float(value))
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             raise ValueError(f"'{name}' is {reprlib.repr(value)}, but must be a number") from None
     missing = [name for name, number in zip(names, numbers) if math.isnan(number)]
     if 0 < len(missing) < len(names):

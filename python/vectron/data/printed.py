@@ -6,8 +6,6 @@ import reprlib
 
 import msgspec
 
-# Python 3.11.2 mishandles a possessive quantifier on a group, so these patterns have none.
-
 # What may surround or separate the numbers in a list, as in "array([1., 2.], dtype=float32)" and
 # "[np.float32(1.0), np.float32(2.0)]".
 _CALL = r"(?:array|tensor)\("

@@ -89,7 +89,7 @@ def response_error(request, code, headers, body):
     try:
         response = msgspec.json.decode(body)
         message, reason = response["status"]["error"], response["status"].get("reason")
-    except (msgspec.MsgspecError, KeyError, TypeError):
+    except msgspec.MsgspecError, KeyError, TypeError:
         message, reason, response = shorten(body.decode(errors="replace"), 200), None, None
     retry_after = headers.get("Retry-After", "")
     return RequestFailed(

@@ -158,7 +158,7 @@ def text_type(text):
         try:
             msgspec.json.decode(text.encode(), type=msgspec.Raw)
             return "json"
-        except (ValueError, RecursionError, msgspec.MsgspecError):
+        except ValueError, RecursionError, msgspec.MsgspecError:
             return "string"
     return "boolean" if text.lower() in ("true", "false") else "string"
 
@@ -215,7 +215,7 @@ def parse_text(text, type_name, non_finite_as_null):
             case "string":
                 return str(text)
         number = decimal.Decimal(text)
-    except (KeyError, ValueError, decimal.InvalidOperation, msgspec.MsgspecError):
+    except KeyError, ValueError, decimal.InvalidOperation, msgspec.MsgspecError:
         raise ValueError(f"{reprlib.repr(str(text))} is not of the type {type_name}") from None
     if not number.is_finite() and not non_finite_as_null:
         raise non_finite_error()

@@ -316,7 +316,7 @@ def parse_word(file):
         raise Unreadable("encrypted, or in the format of Word 2003")
     try:
         word = docx.Document(file)
-    except (MemoryError, OSError):
+    except MemoryError, OSError:
         raise
     except Exception:
         raise Unreadable("not a valid Word file") from None

@@ -88,7 +88,7 @@ def _read_lines(path):
     try:
         with open_regular(path) as file:
             data = file.read(_IGNORE_FILE_BYTES_MAX + 1)
-    except (FileNotFoundError, NotADirectoryError, IsADirectoryError):
+    except FileNotFoundError, NotADirectoryError, IsADirectoryError:
         return []
     if len(data) > _IGNORE_FILE_BYTES_MAX:
         raise OSError(None, "too large", os.fspath(path))

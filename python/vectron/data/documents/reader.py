@@ -162,7 +162,7 @@ class Reader:
             if self._connection.poll(cpu_s * _WALL_S_PER_CPU_S):
                 return msgspec.msgpack.decode(self._connection.recv_bytes(), type=Content)
             is_timeout = True
-        except (EOFError, OSError):
+        except EOFError, OSError:
             is_timeout = self._process.wait() == -signal.SIGPROF
         self.close()
         return _failure(
