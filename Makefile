@@ -11,6 +11,7 @@ TEST_JOBS ?= $(shell echo $$((2 * $(JOBS))))
 # compiling its libraries again.
 unexport PYTHONDONTWRITEBYTECODE
 VENV := build/venv
+BASE_PYTHON := python$(file < .python-version)
 IMAGE ?= localhost/vectron:$(shell sed -n 's/^appVersion: //p' deploy/helm/vectron/Chart.yaml)
 
 help: ## list the targets
@@ -58,13 +59,13 @@ image: $(if $(VECTRON_BINARY),,build-optimized) ## build the container image bui
 	@deploy/build-image "$(or $(VECTRON_BINARY),$(OPTIMIZED))" build/vectron-image.tar "$(IMAGE)"
 
 .PHONY: wheel test-wheel
-CHROOT ?= build/debian-13
+CHROOT ?= build/debian-14
 
 wheel: $(if $(VECTRON_BINARY),,build-optimized) ## build the wheels and the tarball into build/dist; VECTRON_BINARY=<file> skips the compile
 	@scripts/install-deps example
 	@deploy/build-wheel "$(or $(VECTRON_BINARY),$(OPTIMIZED))" build/dist
 
-test-wheel: ## test the output of `make wheel` on a bare Debian 13 (needs root); CHROOT=<directory> to keep it elsewhere
+test-wheel: ## test the output of `make wheel` on a bare Debian 14 (needs root); CHROOT=<directory> to keep it elsewhere
 	@scripts/install-deps chroot
 	@scripts/test-wheel build/dist "$(CHROOT)"
 
@@ -78,7 +79,7 @@ test-kubernetes: ## test the Helm chart under load; CONTEXT=<name> IMAGE=<name:t
 test-security: $(if $(VECTRON_BINARY),,build) ## scan a server with testssl.sh and Schemathesis
 	@scripts/install-deps security
 	@scripts/test-environment $(VENV)
-	@python3 -m venv build/schemathesis
+	@$(BASE_PYTHON) -m venv build/schemathesis
 	@build/schemathesis/bin/pip install --quiet schemathesis==4.32.5
 	@SCHEMATHESIS=$(CURDIR)/build/schemathesis/bin/schemathesis $(VENV)/bin/python -m pytest tests/security/scan.py
 
@@ -107,7 +108,7 @@ test-upgrade: $(if $(VECTRON_BINARY),,build) ## upgrade a cluster from the previ
 	@VECTRON_OLD_BINARY="$(or $(OLD),build/previous/vectron)" $(VENV)/bin/python -m pytest -q tests/upgrade/test_rolling_upgrade.py
 
 .PHONY: test-clients
-test-clients: $(if $(VECTRON_BINARY),,build) ## test Qdrant's Go and Java clients; needs Go 1.24, Java 17 and Maven
+test-clients: $(if $(VECTRON_BINARY),,build) ## test Qdrant's Go and Java clients; needs Go 1.27, Java 25 and Maven 3.10
 	@scripts/install-deps example
 	@scripts/test-environment $(VENV)
 	@$(VENV)/bin/python -m pytest tests/clients/compiled
@@ -223,13 +224,13 @@ compare-publish: ## copy the complete runs of RELEASE=1, or RESULTS=<files>, or 
 .PHONY: vectordbbench
 vectordbbench: $(if $(VECTRON),,build-optimized) ## run VectorDBBench on the TEXMEX data set in DATA=<directory>
 	@scripts/install-deps example
-	@python3 -m venv build/vectordbbench
+	@$(BASE_PYTHON) -m venv build/vectordbbench
 	@build/vectordbbench/bin/pip install --quiet 'vectordb-bench[qdrant]==2.0.0'
 	@build/vectordbbench/bin/python bench/run vectordbbench "$(DATA)" \
 	  --binary "$(or $(VECTRON),$(OPTIMIZED))" $(ARGS)
 
 format: ## format the C++ sources with clang-format and the Python sources with ruff
-	@git ls-files '*.cc' '*.h' | xargs clang-format-14 -i
+	@git ls-files '*.cc' '*.h' | xargs clang-format-22 -i
 	@scripts/test-environment $(VENV)
 	@$(VENV)/bin/ruff format --quiet
 

@@ -9,6 +9,11 @@ endif()
 option(VECTRON_ARCHIVES "Link libraries statically where an archive is available"
        ${VECTRON_ARCHIVES_DEFAULT})
 
+if(VECTRON_ARCHIVES)
+  # The compiler is newer than the system, whose C++ runtime lacks symbols that the binary needs.
+  add_link_options("$<$<STREQUAL:$<TARGET_PROPERTY:TYPE>,EXECUTABLE>:-static-libstdc++;-static-libgcc>")
+endif()
+
 # These libraries are always linked dynamically. They parse untrusted network input, so they must
 # get security fixes through system updates. Static libraries that depend on them use the same shared
 # libraries.

@@ -1,7 +1,13 @@
 # Compiler settings for all Vectron targets.
-set(CMAKE_CXX_STANDARD 20)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16)
+  message(FATAL_ERROR "${CMAKE_CXX_COMPILER} is GCC ${CMAKE_CXX_COMPILER_VERSION}, but Vectron "
+                      "needs GCC 16. After changing the compiler, delete ${CMAKE_BINARY_DIR}.")
+endif()
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+# No source uses modules. Scanning for them would preprocess each file twice, and bypass ccache.
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}")
 
 # Libraries and programs share precompiled headers, so they must agree on these two flags.
@@ -30,18 +36,20 @@ endif()
 add_library(vectron_flags INTERFACE)
 target_include_directories(vectron_flags INTERFACE "${CMAKE_SOURCE_DIR}/src")
 target_compile_options(vectron_flags INTERFACE -Wall -Wextra -Wno-missing-field-initializers)
-# Warnings are errors only with the compilers of Debian 12 and 13, so that a new compiler cannot
-# break a user's build.
-if("${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}" MATCHES "^(GNU (12|14)|Clang (14|19))\\.")
+# Warnings are errors only with the compilers that CI uses, so that a newer one cannot break a
+# user's build.
+if("${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}" MATCHES "^(GNU 16|Clang 22)\\.")
   target_compile_options(vectron_flags INTERFACE -Werror)
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   target_compile_options(vectron_flags INTERFACE -Wthread-safety -Werror=thread-safety)
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-  # False positives from gcc 12 in inlined std::string and std::vector code.
+  # False positives from gcc in inlined std::string and std::vector code.
   target_compile_options(vectron_flags INTERFACE -Wno-restrict -Wno-array-bounds
                          -Wno-stringop-overflow -Wno-stringop-overread -Wno-maybe-uninitialized)
+  # Debian 12's Abseil includes <ciso646>, which has a #warning.
+  target_compile_options(vectron_flags INTERFACE -Wno-cpp)
   # In a unity build gcc treats every source as a header and warns about its file-local types.
   target_compile_options(vectron_flags INTERFACE -Wno-subobject-linkage)
 endif()

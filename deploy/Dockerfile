@@ -1,8 +1,11 @@
 # From the repository root: docker build -f deploy/Dockerfile -t vectron:2.1.0 .
-FROM debian:12 AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /src
-COPY scripts/install-deps scripts/
-RUN scripts/install-deps build && apt-get install -y --no-install-recommends ca-certificates make
+COPY --from=mambaorg/micromamba:2 /bin/micromamba /usr/local/bin/
+COPY .python-version .
+COPY scripts/install-deps scripts/install-toolchain scripts/
+ENV PATH=/opt/toolchain/bin:$PATH
+RUN scripts/install-toolchain /opt/toolchain && scripts/install-deps build
 COPY . .
 RUN make build-optimized && deploy/stage-rootfs build/release/vectron-optimized /rootfs
 

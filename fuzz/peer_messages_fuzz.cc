@@ -51,7 +51,7 @@ void CheckSnapshotHeader(std::string_view bytes) {
   const StatusOr<cluster::SnapshotHeader> header = cluster::Decode<cluster::SnapshotHeader>(bytes);
   if (!header.ok() || !cluster::CheckSnapshotFiles(header->files).ok()) return;
   for (const cluster::SnapshotFile& file : header->files) {
-    VECTRON_CHECK(("/" + file.path + "/").find("/../") == std::string::npos);
+    VECTRON_CHECK(!("/" + file.path + "/").contains("/../"));
     VECTRON_CHECK(file.path[0] != '/');
   }
 }

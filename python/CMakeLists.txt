@@ -2,7 +2,7 @@
 # for ../pyproject.toml.
 #
 # The binary comes from `make build`, so that pip and make share build/release and compile once.
-cmake_minimum_required(VERSION 3.23)
+cmake_minimum_required(VERSION 4.4)
 project(vectron_package LANGUAGES NONE)
 
 option(VECTRON_CLIENT_ONLY "Leave the server binary out" OFF)

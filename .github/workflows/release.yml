@@ -20,17 +20,19 @@ jobs:
     timeout-minutes: 120
     container:
       # The oldest supported system, because its glibc becomes the wheel's minimum.
-      image: debian:12
+      image: rust:1.100-bookworm
       # buildah and the wheel's test need namespaces.
       options: --privileged --init
     env:
       CCACHE_DIR: /var/cache/ccache
     steps:
-      - name: Install Git and make
-        run: |
-          apt-get update && apt-get install -y --no-install-recommends ca-certificates git make
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+      - name: Install the toolchain
+        run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          scripts/install-toolchain /opt/toolchain
+          echo /opt/toolchain/bin >>"$GITHUB_PATH"
       - name: Check that the tag is the project's version
         if: github.ref_type == 'tag'
         run: grep -F "project(vectron VERSION ${GITHUB_REF_NAME#v} " CMakeLists.txt
@@ -39,7 +41,7 @@ jobs:
           path: |
             /var/cache/ccache
             ~/.cache/vectron/models
-          key: debian-12-${{ github.sha }}
+          key: debian-bookworm-${{ github.sha }}
       - run: make wheel test-wheel image docs
       - run: mv build/vectron-image.tar build/dist/
       - uses: actions/upload-artifact@v4

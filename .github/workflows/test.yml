@@ -21,19 +21,21 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        debian: [12, 13]
+        debian: [bookworm, trixie]
     container:
-      image: debian:${{ matrix.debian }}
+      image: rust:1.100-${{ matrix.debian }}
       # The fault tests create network namespaces and mount file systems.
       options: --privileged --init
     env:
       CCACHE_DIR: /var/cache/ccache
     steps:
-      - name: Install Git and make
-        run: |
-          apt-get update && apt-get install -y --no-install-recommends ca-certificates git make
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+      - name: Install the toolchain
+        run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          scripts/install-toolchain /opt/toolchain
+          echo /opt/toolchain/bin >>"$GITHUB_PATH"
       - uses: actions/cache@v4
         with:
           path: |

@@ -122,7 +122,7 @@ class Searcher {
     for (uint64_t i = 0; i < query_count_; ++i) {
       const auto truth = truth_->Row(i).first(options_.k);
       for (uint64_t id : query_results_[i].ids) {
-        found += std::find(truth.begin(), truth.end(), static_cast<int32_t>(id)) != truth.end();
+        found += std::ranges::contains(truth, static_cast<int32_t>(id));
       }
     }
     return static_cast<double>(found) / static_cast<double>(query_count_ * options_.k);

@@ -110,7 +110,7 @@ std::string_view IntendedClaim(std::string_view name) {
     const bool is_similar =
         word.size() <= 5
             ? std::is_permutation(letters.begin(), letters.end(), word.begin(), word.end())
-            : letters.find(word) != std::string::npos || IsWithinEdits(letters, word, 2);
+            : letters.contains(word) || IsWithinEdits(letters, word, 2);
     if (is_similar) return claim;
   }
   return {};

@@ -209,7 +209,7 @@ void PauseIfStampsAreWrong(const Manifest& manifest, const ClusterAccess& cluste
   const int64_t corrected_at_ms = manifest.clock_corrected_at_ms;
   const std::vector<int64_t> known = cluster.ClockCorrectionsMs();
   if (corrected_at_ms <= 0 || !IsActive(plan->expiry) || !plan->expiry.field().empty() ||
-      std::find(known.begin(), known.end(), corrected_at_ms) != known.end()) {
+      std::ranges::contains(known, corrected_at_ms)) {
     return;
   }
   const auto ttl_s =

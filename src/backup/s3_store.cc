@@ -69,9 +69,8 @@ struct S3Response : net::HttpClient::Response {
 };
 
 bool ConsistsOfAlnumOr(std::string_view text, std::string_view others) {
-  return std::all_of(text.begin(), text.end(), [&](char c) {
-    return absl::ascii_isalnum(c) || others.find(c) != std::string_view::npos;
-  });
+  return std::all_of(text.begin(), text.end(),
+                     [&](char c) { return absl::ascii_isalnum(c) || others.contains(c); });
 }
 
 // Signs, sends and retries requests to one bucket. Thread-safe.
@@ -372,7 +371,7 @@ class S3Store final : public ObjectStore {
 StatusOr<std::string> S3BucketUrl(std::string endpoint, const std::string& region,
                                   const std::string& bucket) {
   if (endpoint.empty()) {
-    if (bucket.find('.') == std::string::npos) {
+    if (!bucket.contains('.')) {
       return fmt::format("https://{}.s3.{}.{}", bucket, region, aws::DomainOf(region));
     }
     endpoint = fmt::format("https://s3.{}.{}", region, aws::DomainOf(region));

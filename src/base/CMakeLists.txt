@@ -33,7 +33,7 @@ vectron_library(vectron_base
   PRIVATE_DEPS OpenSSL::Crypto)
 
 # Every target that defines coroutines (task.h) needs this. In a loop that contains a co_await,
-# gcc 12's SLP vectorizer can read a value before it is loaded.
+# the SLP vectorizer of GCC 12 read a value before it was loaded, and we know of no fix for that.
 add_library(vectron_coroutines INTERFACE)
 target_compile_options(vectron_coroutines INTERFACE
   $<$<CXX_COMPILER_ID:GNU>:-fno-tree-slp-vectorize>)

@@ -28,8 +28,6 @@
 //   epoch guard across a co_await.
 // - The CMake target must depend on vectron_coroutines. scripts/check-style enforces this rule and
 //   the previous one.
-// - Keep braced initializers and `?:` out of the operand of co_await, except inside a lambda.
-//   gcc 12 destroys such temporaries twice.
 
 namespace vectron {
 namespace task_internal {
@@ -103,9 +101,10 @@ class PendingCall {
 template <typename T, typename Call>
 class [[nodiscard]] CallAwaiter : public PendingCall<T> {
  public:
-  explicit CallAwaiter(Call call) : call_(call) {}
+  explicit CallAwaiter(Call call) : call_(std::move(call)) {}
 
-  // Not inlined, because clang 14 would keep its locals in a frame that may have been destroyed.
+  // Not inlined, so that the compiler cannot keep its locals in a frame that may have been
+  // destroyed.
   [[gnu::noinline]] bool await_suspend(std::coroutine_handle<> coroutine) noexcept {
     try {
       call_(this->MakeCallback(coroutine));
@@ -131,9 +130,7 @@ class [[nodiscard]] CallAwaiter : public PendingCall<T> {
 // coroutine is destroyed too, and so is the callback that was passed to Task::Start.
 template <typename T = void, typename Call>
 task_internal::CallAwaiter<T, Call> AwaitCall(Call call) {
-  static_assert(std::is_trivially_copyable_v<Call>,
-                "capture by reference: gcc 12 destroys other captures twice");
-  return task_internal::CallAwaiter<T, Call>(call);
+  return task_internal::CallAwaiter<T, Call>(std::move(call));
 }
 
 // A coroutine whose result is a StatusOr<T>, or a Status without T. It does not run until it is

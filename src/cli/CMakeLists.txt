@@ -29,7 +29,7 @@ vectron_library(vectron_cli
   DEPS vectron_net vectron_proto_v1 vectron_server
   PRIVATE_DEPS CLI11::CLI11 vectron_net_http vectron_proto_grpc)
 
-add_library(vectron_main OBJECT main.cc)
+add_library(vectron_main OBJECT main.cc random_device.cc)
 vectron_precompile(vectron_main COLD SOURCES main.cc)
 target_link_libraries(vectron_main PRIVATE vectron_cli CLI11::CLI11)
 
@@ -37,6 +37,7 @@ target_link_libraries(vectron_main PRIVATE vectron_cli CLI11::CLI11)
 function(vectron_server_executable target)
   add_executable(${target} $<TARGET_OBJECTS:vectron_main>)
   target_link_libraries(${target} PRIVATE ${ARGN} vectron_cli)
+  target_link_options(${target} PRIVATE LINKER:--wrap=_ZNSt13random_device9_M_getvalEv)
   # The linker keeps the first copy of an inline function or template instance. The objects on the
   # request path go first, so that the linker keeps their copies and not those from COLD sources,
   # which are compiled at a lower optimization level.

@@ -57,7 +57,7 @@ std::vector<std::string> CertificateNames(const std::string& host, const CertOpt
   std::vector<std::string> others = options.extra_names;
   others.insert(others.end(), {"localhost", "127.0.0.1", "::1", net::kNodeCertificateName});
   for (const std::string& name : others) {
-    if (std::find(names.begin(), names.end(), name) == names.end()) names.push_back(name);
+    if (!std::ranges::contains(names, name)) names.push_back(name);
   }
   return names;
 }

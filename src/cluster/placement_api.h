@@ -95,9 +95,7 @@ struct Resharding {
   std::vector<ShardInfo> targets;  // Sorted by range. They cover the same hashes as the sources.
   bool is_switching = false;
 
-  bool HasSource(ShardId shard) const {
-    return std::find(sources.begin(), sources.end(), shard) != sources.end();
-  }
+  bool HasSource(ShardId shard) const { return std::ranges::contains(sources, shard); }
   // Ids are allocated in order.
   bool HasTarget(ShardId shard) const {
     return targets.front().id <= shard && shard <= targets.back().id;
@@ -452,7 +450,7 @@ using ClusterStatus = v1::ClusterStatusResponse;
 inline bool IsPlacementGroup(const v1::GroupStatus& group) { return group.shard_id() == 0; }
 
 inline bool HasRole(const v1::WorkerStatus& node, v1::Role role) {
-  return std::find(node.roles().begin(), node.roles().end(), role) != node.roles().end();
+  return std::ranges::contains(node.roles(), role);
 }
 
 inline void FillStats(const ShardStats& stats, v1::Stats* out) {
@@ -464,7 +462,7 @@ inline void FillStats(const ShardStats& stats, v1::Stats* out) {
   out->set_store_bytes(stats.store_bytes);
   for (const std::string& name : stats.ivf_fields) {
     const auto& listed = out->ivf_fields();
-    if (std::find(listed.begin(), listed.end(), name) == listed.end()) out->add_ivf_fields(name);
+    if (!std::ranges::contains(listed, name)) out->add_ivf_fields(name);
   }
   for (const FieldCodes& codes : stats.codes) {
     v1::Stats::Codes* const added = out->add_codes();

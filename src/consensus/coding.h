@@ -1,5 +1,6 @@
 #pragma once
 
+#include <bit>
 #include <cstdint>
 #include <cstring>
 #include <string>
@@ -11,7 +12,7 @@ namespace vectron::consensus {
 // functions write little-endian integers.
 
 inline void PutBigEndian64(uint64_t value, std::string* out) {
-  value = __builtin_bswap64(value);
+  value = std::byteswap(value);
   out->append(reinterpret_cast<const char*>(&value), sizeof(value));
 }
 
@@ -37,7 +38,7 @@ class Reader {
   uint8_t Fixed8() { return Fixed<uint8_t>(); }
   uint32_t Fixed32() { return Fixed<uint32_t>(); }
   uint64_t Fixed64() { return Fixed<uint64_t>(); }
-  uint64_t BigEndian64() { return __builtin_bswap64(Fixed<uint64_t>()); }
+  uint64_t BigEndian64() { return std::byteswap(Fixed<uint64_t>()); }
   // Returns a view into the input buffer.
   std::string_view Bytes() { return Raw(Fixed32()); }
   std::string_view Raw(size_t size) {

@@ -24,7 +24,7 @@ std::vector<ReplicaId> GetReplicas(Reader* reader) {
 }  // namespace
 
 bool Contains(const std::vector<ReplicaId>& replicas, ReplicaId replica) {
-  return std::find(replicas.begin(), replicas.end(), replica) != replicas.end();
+  return std::ranges::contains(replicas, replica);
 }
 
 bool Membership::HasReplica(ReplicaId replica) const {

@@ -39,7 +39,7 @@ Status DecodeVector(dom::element item, std::vector<float>* vector) {
 bool ContainsPartOf(std::string_view text, std::string_view secret) {
   const size_t length = std::min<size_t>(secret.size(), 6);
   for (size_t i = 0; length > 0 && i + length <= secret.size(); ++i) {
-    if (text.find(secret.substr(i, length)) != std::string_view::npos) return true;
+    if (text.contains(secret.substr(i, length))) return true;
   }
   return false;
 }

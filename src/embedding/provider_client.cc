@@ -58,7 +58,7 @@ std::vector<std::string> HeadersOf(const ModelConfig& config, TextRole role) {
   if (!config.api_key.empty()) {
     headers.push_back("Authorization: Bearer " + config.api_key);
     // Azure's URLs name an API version, and take a key in this header.
-    if (config.url.find("api-version=") != std::string::npos) {
+    if (config.url.contains("api-version=")) {
       headers.push_back("api-key: " + config.api_key);
     }
   }
@@ -161,8 +161,7 @@ StatusOr<ProviderClient::Response> ProviderClient::Send(const Call& call,
   };
   const FloatFormat format = float_format_;
   StatusOr<Response> response = send(format);
-  if (!response.ok() || response->status == 200 ||
-      response->body.find("encoding_format") == std::string::npos) {
+  if (!response.ok() || response->status == 200 || !response->body.contains("encoding_format")) {
     return response;
   }
   const auto other = format == FloatFormat::kStated ? FloatFormat::kImplied : FloatFormat::kStated;

@@ -38,8 +38,7 @@ void FallbackResolver::Decide(DataGateway* gateway, std::string collection, cons
 }
 
 void FallbackResolver::Replace(std::string_view collection, Tenants* tenants, Open* open) const {
-  if (tenants->size() != 1 || tenants->front().find(kFallbackSeparator) == std::string::npos)
-    return;
+  if (tenants->size() != 1 || !tenants->front().contains(kFallbackSeparator)) return;
   Choice choice{tenants->front(), std::string(collection)};
   MutexLock lock(mutex_);
   if (const auto found = decided_.find(choice); found != decided_.end()) {

@@ -363,7 +363,7 @@ class GatewayReplicasTest : public GatewayFixture {
   // Returns the shard that holds point 0.
   ShardId ShardOfPointZero() {
     const std::vector<PointId> ids = cluster_.IdsOnShard(info_.shards[0].id);
-    const bool is_first = std::find(ids.begin(), ids.end(), PointId(uint64_t{0})) != ids.end();
+    const bool is_first = std::ranges::contains(ids, PointId(uint64_t{0}));
     return info_.shards[is_first ? 0 : 1].id;
   }
 
@@ -384,8 +384,11 @@ TEST_F(GatewayReplicasTest, FetchUsesTheReplicaThatWasRead) {
   const size_t shard = ShardOfPointZero() == info_.shards[0].id ? 0 : 1;
   for (int i = 0; i < 20; ++i) {
     const size_t before = cluster_.Reads().size();
-    ASSERT_TRUE(i % 2 == 0 ? Search({{.vector = {0, 1}, .k = 1}}, {.payload = true}).ok()
-                           : Scroll({.limit = 1}, {.payload = true}).ok());
+    if (i % 2 == 0) {
+      ASSERT_TRUE(Search({{.vector = {0, 1}, .k = 1}}, {.payload = true}).ok());
+    } else {
+      ASSERT_TRUE(Scroll({.limit = 1}, {.payload = true}).ok());
+    }
     const auto reads = cluster_.Reads();
     ASSERT_THAT(reads, SizeIs(before + 3));
     EXPECT_EQ(reads.back().first, reads[before + shard].first);

@@ -196,7 +196,7 @@ void WriteOperation::TakeBlamelessPoints(const Status& error, WriteOp* write,
   const Tenants rejected = RejectedTenantsOf(error);
   if (rejected.empty() || round_ + 1 == kRoundsMax) return;
   const auto is_rejected = [&](const auto& item) {
-    return std::find(rejected.begin(), rejected.end(), IdOf(item).tenant()) != rejected.end();
+    return std::ranges::contains(rejected, IdOf(item).tenant());
   };
   std::visit(
       [&]<typename Op>(Op& op) {

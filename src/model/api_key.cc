@@ -19,8 +19,7 @@ namespace {
 bool IsPlainName(std::string_view name, size_t bytes_max, std::string_view punctuation) {
   return !name.empty() && name.size() <= bytes_max &&
          std::all_of(name.begin(), name.end(), [punctuation](char c) {
-           return absl::ascii_isalnum(static_cast<unsigned char>(c)) ||
-                  punctuation.find(c) != std::string_view::npos;
+           return absl::ascii_isalnum(static_cast<unsigned char>(c)) || punctuation.contains(c);
          });
 }
 

@@ -109,7 +109,7 @@ Status LostWritesError() {
 
 bool IsLostWritesError(const Status& error) {
   const ErrorDetails details = DetailsOf(error);
-  return std::find(details.begin(), details.end(), LostWritesDetail()) != details.end();
+  return std::ranges::contains(details, LostWritesDetail());
 }
 
 }  // namespace vectron

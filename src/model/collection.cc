@@ -226,11 +226,9 @@ Status ValidateVectorConfigs(const std::vector<VectorConfig>& vectors) {
 
 Status ValidateModelName(std::string_view name) {
   const auto is_allowed = [](char c) {
-    return absl::ascii_isalnum(c) || std::string_view("._-/:@+").find(c) != std::string_view::npos;
+    return absl::ascii_isalnum(c) || std::string_view("._-/:@+").contains(c);
   };
-  const auto contains = [&](std::string_view part) {
-    return name.find(part) != std::string_view::npos;
-  };
+  const auto contains = [&](std::string_view part) { return name.contains(part); };
   if (!name.empty() && name.size() <= kCollectionNameBytesMax && name.front() != '/' &&
       std::all_of(name.begin(), name.end(), is_allowed) && !contains("//") && !contains("..")) {
     return OkStatus();
@@ -262,7 +260,7 @@ Status ValidateCollectionConfig(const CollectionConfig& config) {
   }
   constexpr size_t kLabelBytesMax = 511;
   const std::string& label = read_replicas.label;
-  if (!label.empty() && (label.front() == '=' || label.find('=') == std::string::npos ||
+  if (!label.empty() && (label.front() == '=' || !label.contains('=') ||
                          label.size() > kLabelBytesMax || !simdjson::validate_utf8(label))) {
     return InvalidArgument("read_replica_label must have the form KEY=VALUE, like a node's label");
   }

@@ -47,7 +47,7 @@ std::string PointId::KeyPrefixOf(std::string_view tenant) {
 uint64_t PointId::Hash() const {
   if (key_.empty()) {
     char key[9] = {kNumberTag};
-    const uint64_t big_endian = __builtin_bswap64(number());
+    const uint64_t big_endian = std::byteswap(number());
     static_assert(std::endian::native == std::endian::little);
     std::memcpy(key + 1, &big_endian, sizeof(big_endian));
     return XXH3_64bits(key, sizeof(key));

@@ -41,7 +41,7 @@ void AddSelectedPayload(const Select& other, Select* select) {
   if (include.empty() || include == other.payload_include) return;
   if (other.payload_include.empty()) return include.clear();
   for (const PayloadPath& path : other.payload_include) {
-    if (std::find(include.begin(), include.end(), path) == include.end()) include.push_back(path);
+    if (!std::ranges::contains(include, path)) include.push_back(path);
     if (include.size() > kUnionPathsMax) return include.clear();
   }
 }

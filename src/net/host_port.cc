@@ -15,7 +15,7 @@ StatusOr<HostPort> ParseHostPort(std::string_view text) {
   if (host.front() == '[') {
     if (host.back() != ']') return invalid();
     host = host.substr(1, host.size() - 2);
-  } else if (host.find(':') != std::string_view::npos) {
+  } else if (host.contains(':')) {
     return invalid();
   }
   uint16_t port = 0;

@@ -77,8 +77,7 @@ bool IsCertificateDnsName(std::string_view name) {
   const auto is_allowed = [](unsigned char c) {
     return absl::ascii_isalnum(c) || c == '-' || c == '_' || c == '.';
   };
-  return !name.empty() && name.size() <= 253 && name.front() != '.' &&
-         name.find("..") == std::string_view::npos &&
+  return !name.empty() && name.size() <= 253 && name.front() != '.' && !name.contains("..") &&
          std::all_of(name.begin(), name.end(), is_allowed);
 }
 

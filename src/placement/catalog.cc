@@ -854,7 +854,7 @@ bool ApplyReplicaChange(const pb::ReplicaChange& change, Catalog* catalog) {
   if (group.read_replicas != nullptr) group.read_replicas->clear();
   for (ShardReplica& replica : read_replicas) {
     const auto is_in = [&](const google::protobuf::RepeatedField<uint64_t>& ids) {
-      return std::find(ids.begin(), ids.end(), replica.replica.value()) != ids.end();
+      return std::ranges::contains(ids, replica.replica.value());
     };
     if (is_in(change.caught_up_read_replicas())) replica.state = ReplicaState::kMember;
     is_in(change.remove_read_replicas()) ? AddTombstone(group_id, replica, catalog)

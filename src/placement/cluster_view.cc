@@ -8,9 +8,8 @@ namespace vectron::placement {
 namespace {
 
 size_t CountCommonLabels(const cluster::Labels& a, const cluster::Labels& b) {
-  return static_cast<size_t>(std::count_if(a.begin(), a.end(), [&](const auto& label) {
-    return std::find(b.begin(), b.end(), label) != b.end();
-  }));
+  return static_cast<size_t>(std::count_if(
+      a.begin(), a.end(), [&](const auto& label) { return std::ranges::contains(b, label); }));
 }
 
 }  // namespace

@@ -88,7 +88,7 @@ std::optional<size_t> NodeSelector::Select(const ClusterView::Group& group,
   std::optional<size_t> best;
   std::tuple<int, bool, bool, bool, size_t, bool, uint64_t> best_cost;
   for (size_t node = 0; node < replica_counts_.size(); ++node) {
-    if (!CanHostNow(group, node) || std::find(others.begin(), others.end(), node) != others.end()) {
+    if (!CanHostNow(group, node) || std::ranges::contains(others, node)) {
       continue;
     }
     if (is_allowed && !is_allowed(node)) continue;

@@ -41,7 +41,7 @@ class PlacementRecoveryTest : public ::testing::Test {
   static bool IsRejected(const RecoveryInput& input, const std::string& expected_message) {
     const Status status = PlanRecovery(input).status();
     return ReasonOf(status) == Reason::kInvalidArgument &&
-           std::string(status.message()).find(expected_message) != std::string::npos;
+           std::string(status.message()).contains(expected_message);
   }
 
   Catalog catalog_;

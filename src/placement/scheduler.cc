@@ -395,8 +395,8 @@ class Planner {
     const Replica* best = nullptr;
     for (const Replica& replica : group.replicas) {
       const auto& retained_replicas = change->body.keep_replicas();
-      const bool is_retained = std::find(retained_replicas.begin(), retained_replicas.end(),
-                                         replica.info.replica.value()) != retained_replicas.end();
+      const bool is_retained =
+          std::ranges::contains(retained_replicas, replica.info.replica.value());
       if (!replica.is_leaving() || !replica.live || is_retained) continue;
       const auto applied = [](const Replica& r) {
         return r.report == nullptr ? LogIndex() : r.report->stats.applied;

@@ -713,7 +713,7 @@ StatusOr<SettingValues> ReadMapping(const std::string& path, const YAML::Node& r
 }  // namespace
 
 std::string ListenAddress::ToString() const {
-  const bool brackets = host.find(':') != std::string::npos;
+  const bool brackets = host.contains(':');
   return fmt::format(fmt::runtime(brackets ? "[{}]:{}" : "{}:{}"), host, port);
 }
 
@@ -725,7 +725,7 @@ StatusOr<ListenAddress> ParseListenAddress(std::string_view text) {
   std::string_view host = text.substr(0, colon);
   if (host.size() >= 2 && host.front() == '[' && host.back() == ']') {
     host = host.substr(1, host.size() - 2);
-  } else if (host.find(':') != std::string_view::npos) {
+  } else if (host.contains(':')) {
     return InvalidArgument(fmt::format("'{}': an IPv6 host needs brackets, [HOST]:PORT", text));
   }
   if (host.empty()) {

@@ -32,8 +32,8 @@ StatusOr<std::string> ParseProviderUrl(const std::string& text, const ModelConfi
   std::string url = text.substr(0, text.find('?'));
   const std::string query = text.substr(url.size());
   while (url.ends_with('/')) url.pop_back();
-  if ((!url.starts_with("http://") && !url.starts_with("https://")) ||
-      url.find('@') != std::string::npos || text.find_first_of("# ") != std::string::npos) {
+  if ((!url.starts_with("http://") && !url.starts_with("https://")) || url.contains('@') ||
+      text.find_first_of("# ") != std::string::npos) {
     return InvalidArgument(
         "must be an http:// or https:// URL without a user, password or fragment, such as "
         "http://localhost:11434/v1");

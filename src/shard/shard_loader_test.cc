@@ -272,8 +272,7 @@ TEST_F(UnloadingTest, LargeShardDefersSearchesAndVectorsUntilItFits) {
   OpenFillAndUnload();
   const UpsertPoints write{{{PointId(1), {{"", {1}}}, ""}}};
   used_bytes_ = kLimitBytes;
-  ASSERT_TRUE(Eventually(
-      [&] { return Search().ToString().find("--memory-limit-bytes") != std::string::npos; }));
+  ASSERT_TRUE(Eventually([&] { return Search().ToString().contains("--memory-limit-bytes"); }));
   EXPECT_EQ(ReasonOf(Search()), Reason::kUnavailable);
   EXPECT_GT(shard_->Stats().unindexed_vector_count, 0u) << "it must not look green";
   EXPECT_EQ(ReasonOf(shard_->CheckWritable(write)), Reason::kUnavailable);

@@ -16,7 +16,7 @@ using cluster::CollectionInfo;
 
 template <typename List, typename Value>
 bool Has(const List& list, const Value& value) {
-  return std::find(list.begin(), list.end(), value) != list.end();
+  return std::ranges::contains(list, value);
 }
 
 const model::Origin& OriginOf(const CollectionInfo& info) {

@@ -285,7 +285,7 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const DatabaseOptions& option
   }
   shared.open_files_->Remove(nullptr);  // Undoes Reserve.
   if (opened.IsInvalidArgument()) {
-    const bool missing = opened.ToString().find("does not exist") != std::string::npos;
+    const bool missing = opened.ToString().contains("does not exist");
     return missing ? Status(absl::StatusCode::kNotFound,
                             fmt::format("there is no database in {}", options.dir))
                    : MakeError(Reason::kIncompatibleFormat,
@@ -331,8 +331,7 @@ std::vector<Family> Database::FamiliesToOpen(const rocksdb::DBOptions& rocks) co
   // Ignore a failure here, because opening the database reports a better error.
   if (!rocksdb::DB::ListColumnFamilies(rocks, options_.dir, &names).ok()) return families;
   std::erase_if(families, [&](Family family) {
-    return family != 0 &&
-           std::find(names.begin(), names.end(), options_.families[family].name) == names.end();
+    return family != 0 && !std::ranges::contains(names, options_.families[family].name);
   });
   return families;
 }

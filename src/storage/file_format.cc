@@ -7,6 +7,7 @@
 #include <xxhash.h>
 
 #include <algorithm>
+#include <bit>
 #include <cstring>
 #include <iterator>
 #include <utility>
@@ -46,7 +47,7 @@ uint32_t MaskedCrc(std::string_view bytes) {
       rocksdb::FileChecksumGenContext());
   generator->Update(bytes.data(), bytes.size());
   generator->Finalize();
-  const uint32_t crc = __builtin_bswap32(LoadFixed<uint32_t>(generator->GetChecksum(), 0));
+  const uint32_t crc = std::byteswap(LoadFixed<uint32_t>(generator->GetChecksum(), 0));
   return ((crc >> 15) | (crc << 17)) + 0xa282ead8u;
 }
 

@@ -9,8 +9,8 @@ namespace {
 // RocksDB has no status code for a lock held by another process, so match on the message.
 bool IsLockHeld(const rocksdb::Status& status) {
   const std::string text = status.ToString();
-  return status.IsIOError() && (text.find("While lock file") != std::string::npos ||
-                                text.find("lock hold by current process") != std::string::npos);
+  return status.IsIOError() &&
+         (text.contains("While lock file") || text.contains("lock hold by current process"));
 }
 
 Reason ReasonOfRocks(const rocksdb::Status& status) {

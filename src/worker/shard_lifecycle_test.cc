@@ -56,16 +56,16 @@ TEST_F(ShardLifecycleTest, CorruptShardStopsServingWithoutAffectingOthers) {
     return std::any_of(replicas.begin(), replicas.end(),
                        [&](const cluster::ReplicaReport& replica) {
                          return replica.shard == ShardId(16) && !replica.is_leader &&
-                                replica.failure.find(corrupted) != std::string::npos;
+                                replica.failure.contains(corrupted);
                        });
   }));
   EXPECT_EQ(placement_.last_heartbeat().replicas.size(), 2u);
   ASSERT_TRUE(Eventually([&] { return !host_->IsRunning(GroupOf(ShardId(16))); }));
   ASSERT_TRUE(Eventually([&] {
     const std::string text = RenderMetrics(metrics_);
-    return text.find("vectron_worker_shards_failed 1\n") != std::string::npos &&
-           text.find("vectron_scrub_failures_total 1\n") != std::string::npos &&
-           text.find("vectron_scrub_passes_total 1\n") != std::string::npos;
+    return text.contains("vectron_worker_shards_failed 1\n") &&
+           text.contains("vectron_scrub_failures_total 1\n") &&
+           text.contains("vectron_scrub_passes_total 1\n");
   })) << RenderMetrics(metrics_);
 
   // The corrupt shard can still be dropped.
@@ -270,11 +270,10 @@ TEST_F(ShardLifecycleTest, ReplicaWithoutLogIsReplacedNotRecreated) {
   EXPECT_FALSE(host_->HasLog(GroupOf(ShardId(16))));
   ASSERT_TRUE(Eventually([&] {
     const auto replicas = placement_.last_heartbeat().replicas;
-    return std::any_of(replicas.begin(), replicas.end(),
-                       [&](const cluster::ReplicaReport& replica) {
-                         return replica.replica == ReplicaId(116) &&
-                                replica.failure.find(ReplicaDirOf(16)) != std::string::npos;
-                       });
+    return std::any_of(
+        replicas.begin(), replicas.end(), [&](const cluster::ReplicaReport& replica) {
+          return replica.replica == ReplicaId(116) && replica.failure.contains(ReplicaDirOf(16));
+        });
   }));
   EXPECT_TRUE(Eventually([&] { return Count(17).ok(); }));
 

@@ -808,9 +808,8 @@ TEST_F(WorkerTest, MetricsCountRequestsAndPoints) {
   const auto aggregated = SyncCall<cluster::AggregationResponse>(
       [&](auto done) { worker_->Aggregate(std::move(misrouted), std::move(done)); });
   EXPECT_EQ(ReasonOf(aggregated.status()), Reason::kShardNotFound);
-  ASSERT_TRUE(Eventually([&] {
-    return RenderMetrics(metrics_).find("\nvectron_points 2\n") != std::string::npos;
-  })) << RenderMetrics(metrics_);
+  ASSERT_TRUE(Eventually([&] { return RenderMetrics(metrics_).contains("\nvectron_points 2\n"); }))
+      << RenderMetrics(metrics_);
   const std::string text = RenderMetrics(metrics_);
   for (const char* line :
        {"vectron_worker_requests_total{operation=\"write\",outcome=\"OK\"} 1\n",

@@ -420,7 +420,7 @@ Status ApplyCollectionChange(const v1::ChangeCollectionRequest& request,
   const auto& removed = request.remove_vectors();
   for (const std::string& name : removed) RemoveVectorField(name, &settings->config);
   for (const v1::VectorConfig& message : request.add_vectors()) {
-    if (std::find(removed.begin(), removed.end(), message.name()) != removed.end()) {
+    if (std::ranges::contains(removed, message.name())) {
       return InvalidArgument(
           fmt::format("vector field '{}' is both added and removed", message.name()));
     }

@@ -577,9 +577,7 @@ TEST_F(GrpcServiceTest, CancelledSearchIsNotRetried) {
   // The gateway stops retrying and counts the request as cancelled.
   EXPECT_TRUE(wait([&] {
     return RenderMetrics(cluster_.metrics)
-               .find(
-                   "vectron_gateway_requests_total{operation=\"search\",reason=\"CANCELLED\"} 1") !=
-           std::string::npos;
+        .contains("vectron_gateway_requests_total{operation=\"search\",reason=\"CANCELLED\"} 1");
   }));
 }
 

@@ -37,7 +37,7 @@ StatusOr<PayloadProjection> PayloadProjection::Of(const v1::Select& select) {
   // a truncated list contains an unknown name and fails validation, as the full list would.
   std::vector<std::string>& names = selected.vector_names;
   for (const std::string& name : select.vector_names()) {
-    if (std::find(names.begin(), names.end(), name) == names.end()) names.push_back(name);
+    if (!std::ranges::contains(names, name)) names.push_back(name);
     if (names.size() > kVectorFieldsMax) break;
   }
   return projection;

@@ -70,7 +70,7 @@ std::string EnumText(const EnumValueDescriptor& value) {
 
 // Returns true for the enum values that mean "not set". They are written as JSON null.
 bool IsUnsetValue(const EnumValueDescriptor& value) {
-  return value.name().find("Unknown") != std::string::npos ||
+  return value.name().contains("Unknown") ||
          (value.name() == "Default" && value.type()->name() == "Datatype");
 }
 

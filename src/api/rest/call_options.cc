@@ -119,11 +119,11 @@ StatusOr<gateway::RequestOptions> ParseCallOptions(const Call& call,
   std::vector<QueryParam> seen;
   for (const auto& [name, value] : call.query()) {
     const auto param = ParamFromName(name);
-    if (!param.has_value() || std::find(allowed.begin(), allowed.end(), *param) == allowed.end()) {
+    if (!param.has_value() || !std::ranges::contains(allowed, *param)) {
       if (IsHarmlessOption(name)) continue;
       return InvalidArgument(fmt::format("unknown parameter '{}'", name.substr(0, 64)));
     }
-    if (std::find(seen.begin(), seen.end(), *param) != seen.end()) {
+    if (std::ranges::contains(seen, *param)) {
       return InvalidArgument(fmt::format("parameter '{}' appears twice", name));
     }
     seen.push_back(*param);

@@ -74,8 +74,7 @@ StatusOr<Record> RecordOf(Point point, const CollectionConfig& config, const Sel
     const VectorConfig* const field = FindVectorField(config.vectors, vector.name);
     const std::vector<std::string>& names = select.vector_names;
     const bool is_selected =
-        names.empty() ? !IsAlternateName(vector.name)
-                      : std::find(names.begin(), names.end(), vector.name) != names.end();
+        names.empty() ? !IsAlternateName(vector.name) : std::ranges::contains(names, vector.name);
     if (field == nullptr || !is_selected) continue;
     if (field->kind == VectorKind::kMulti)
       vector.vector_count = static_cast<uint32_t>(vector.values.size() / field->dimension);

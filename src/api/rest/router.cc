@@ -112,9 +112,7 @@ RouteNeeds Router::NeedsOf(std::string_view method, std::string_view target) con
 bool Router::StreamsBody(std::string_view method, std::string_view target) const {
   // Fast path: `streamed_suffixes_` holds the last path segment of each route that streams its
   // request body. A target that contains none of them cannot match such a route.
-  const auto is_in_target = [&](const std::string& text) {
-    return target.find(text) != std::string_view::npos;
-  };
+  const auto is_in_target = [&](const std::string& text) { return target.contains(text); };
   if (std::none_of(streamed_suffixes_.begin(), streamed_suffixes_.end(), is_in_target))
     return false;
   const auto parsed = ParseTarget(target);

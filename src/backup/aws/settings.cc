@@ -107,7 +107,7 @@ StatusOr<std::string> NormalizeEndpoint(std::string url) {
   if (url.ends_with('/')) url.pop_back();
   const std::pair<std::string, std::string> parts = absl::StrSplit(url, absl::MaxSplits("://", 1));
   const auto is_allowed = [](char c) {
-    return absl::ascii_isalnum(c) || std::string_view(".-_:[]").find(c) != std::string_view::npos;
+    return absl::ascii_isalnum(c) || std::string_view(".-_:[]").contains(c);
   };
   if ((parts.first != "http" && parts.first != "https") || parts.second.empty() ||
       !std::all_of(parts.second.begin(), parts.second.end(), is_allowed)) {

@@ -256,8 +256,7 @@ void WriteNode(const v1::WorkerStatus& node, uint64_t leader_count, JsonWriter* 
   json->Key("grpc_address").Value(node.grpc_address());
   json->Key("roles").Begin('{');
   for (const int role : {v1::ROLE_PLACEMENT, v1::ROLE_WORKER, v1::ROLE_GATEWAY}) {
-    const bool has_role =
-        std::find(node.roles().begin(), node.roles().end(), role) != node.roles().end();
+    const bool has_role = std::ranges::contains(node.roles(), role);
     json->Key(RoleName(role)).Value(has_role);
   }
   json->End('}');

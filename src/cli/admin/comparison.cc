@@ -28,7 +28,7 @@ Outcome OutcomeOf(const v1::VerifyShardResponse& response) {
   const std::string* hash = nullptr;
   for (const VerifiedReplica& replica : response.replicas()) {
     if (!replica.failure().empty()) {
-      if (replica.failure().find(ReasonName(Reason::kCorruption)) != std::string::npos) {
+      if (replica.failure().contains(ReasonName(Reason::kCorruption))) {
         return Outcome::kDifferent;
       }
       continue;
@@ -88,7 +88,7 @@ const v1::GroupStatus* FindGroup(const v1::ClusterStatusResponse& status, uint64
 bool IsBeingReplaced(const v1::ClusterStatusResponse& status, uint64_t shard) {
   for (const v1::ReshardingStatus& resharding : status.reshardings()) {
     const auto& sources = resharding.source_shard_ids();
-    if (std::find(sources.begin(), sources.end(), shard) != sources.end())
+    if (std::ranges::contains(sources, shard))
       return resharding.stage() == v1::ReshardingStatus::STAGE_SWITCHING;
   }
   return false;

@@ -6,7 +6,7 @@ namespace vectron::cli {
 namespace {
 
 BackupClient::Options WithCompleteUrl(BackupClient::Options options) {
-  if (options.url.find("://") == std::string::npos) {
+  if (!options.url.contains("://")) {
     options.url.insert(0, options.ca_cert.empty() ? "http://" : "https://");
   }
   if (options.url.ends_with('/')) options.url.pop_back();

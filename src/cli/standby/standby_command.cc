@@ -106,7 +106,7 @@ MirrorCounts CountMirrors(const peer::Description& cluster) {
   }
   for (const std::string& name : cluster.standby().collections()) {
     if (cluster.standby().stage() != Standby::PRIMARY &&
-        std::find(counts.serving.begin(), counts.serving.end(), name) == counts.serving.end()) {
+        !std::ranges::contains(counts.serving, name)) {
       counts.awaited.push_back(name);
     }
   }

@@ -100,8 +100,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
   const Member* ChooseMember() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     const Member* next = nullptr;
     for (const Member& member : *members_) {
-      if (std::find(tried_members_.begin(), tried_members_.end(), &member) != tried_members_.end())
-        continue;
+      if (std::ranges::contains(tried_members_, &member)) continue;
       if (leader_hint_.has_value() && member.node == leader_hint_) return &member;
       if (next == nullptr) next = &member;
     }
@@ -214,8 +213,7 @@ PlacementClient::~PlacementClient() = default;
 void PlacementClient::AddSeedAddresses(std::vector<std::string> addresses) {
   MutexLock lock(mutex_);
   for (std::string& address : addresses) {
-    if (std::find(seed_addresses_.begin(), seed_addresses_.end(), address) != seed_addresses_.end())
-      continue;
+    if (std::ranges::contains(seed_addresses_, address)) continue;
     seed_addresses_.push_back(std::move(address));
     members_ = nullptr;
   }
@@ -275,14 +273,14 @@ std::shared_ptr<const PlacementClient::Members> PlacementClient::MakeMembers() {
   Members members;
   const std::string preferred = preferred_member_;
   std::vector<NodeId> nodes = member_nodes_;
-  if (self_.has_value() && std::find(nodes.begin(), nodes.end(), *self_) == nodes.end()) {
+  if (self_.has_value() && !std::ranges::contains(nodes, *self_)) {
     nodes.insert(nodes.begin(), *self_);
   }
   // Also try every node with the placement role, because there may be no map yet, or the membership
   // may have changed since the map was fetched.
   for (const NodeInfo& info : directory_.All()) {
     if (!info.roles.placement || info.state == NodeState::kRemoved) continue;
-    if (std::find(nodes.begin(), nodes.end(), info.node) == nodes.end()) nodes.push_back(info.node);
+    if (!std::ranges::contains(nodes, info.node)) nodes.push_back(info.node);
   }
   for (const NodeId node : nodes) members.push_back(MemberOf(node));
   // Include a seed address even if a node listed above has that address, because a node with a

@@ -32,8 +32,7 @@ StatusOr<std::shared_ptr<SnapshotReceiver::IncomingTransfer>> SnapshotReceiver::
     const SnapshotHeader& header, const void* stream) {
   DropIdle();
   const Key key = KeyOf(header);
-  if (std::find(completed_transfers_.begin(), completed_transfers_.end(), key) !=
-      completed_transfers_.end())
+  if (std::ranges::contains(completed_transfers_, key))
     return nullptr;  // This snapshot has already been received.
   auto existing = transfers_.find(key);
   if (existing == transfers_.end()) {

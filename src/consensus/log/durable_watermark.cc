@@ -28,7 +28,7 @@ StatusOr<std::optional<LogPosition>> ReadDurableWatermark(const std::string& dir
                                                           LogFileSystem* file_system) {
   // Check for existence first, because Open would create the file.
   VECTRON_ASSIGN_OR_RETURN(const std::vector<std::string> names, file_system->List(dir));
-  if (std::find(names.begin(), names.end(), kName) == names.end()) {
+  if (!std::ranges::contains(names, kName)) {
     return std::optional<LogPosition>();
   }
   const std::string path = DurableWatermarkPath(dir);

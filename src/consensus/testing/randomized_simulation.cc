@@ -547,7 +547,7 @@ int RandomizedSimulation::FindSpareNode(const std::vector<Member>& members) {
     if (NodeOf(member) == node) return 0;
   }
   const std::vector<int> nodes = cluster_->Nodes();
-  if (std::find(nodes.begin(), nodes.end(), node) != nodes.end()) {
+  if (std::ranges::contains(nodes, node)) {
     if (!cluster_->IsUp(node)) return 0;
     const ReplicaId replica = cluster_->ReplicaOn(node, kGroup);
     if (replica != ReplicaId()) {

@@ -59,7 +59,7 @@ std::optional<PointId> MissingPointOf(QueryTree* tree, const Status& status) {
     const auto* id = std::get_if<PointId>(&input);
     if (id == nullptr || missing.has_value()) return;
     const auto detail = DetailsOf(PointNotFound(*id)).front();
-    if (std::find(details.begin(), details.end(), detail) != details.end()) missing = *id;
+    if (std::ranges::contains(details, detail)) missing = *id;
   });
   for (QueryTree& prefetch : tree->prefetches) {
     if (!missing.has_value()) missing = MissingPointOf(&prefetch, status);
@@ -81,7 +81,7 @@ void AppendResults(SearchResult next, SearchResult* all) {
   }
   std::vector<ShardId>& missing = all->missing_shards;
   for (const ShardId shard : next.missing_shards) {
-    if (std::find(missing.begin(), missing.end(), shard) == missing.end()) missing.push_back(shard);
+    if (!std::ranges::contains(missing, shard)) missing.push_back(shard);
   }
   MergeSessionToken(next.token, &all->token);
   all->memory.reset();  // The caller charges the whole result.

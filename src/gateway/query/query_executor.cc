@@ -413,7 +413,7 @@ Status QueryExecutor::ProcessStage() {
     MergeSessionToken(call.result.token, &result_.token);
     for (const ShardId shard : call.result.missing_shards) {
       auto& missing = result_.missing_shards;
-      if (std::find(missing.begin(), missing.end(), shard) == missing.end()) {
+      if (!std::ranges::contains(missing, shard)) {
         missing.push_back(shard);
       }
     }

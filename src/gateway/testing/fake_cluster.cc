@@ -16,8 +16,7 @@ Record MakeSelectedRecord(const Point& point, uint64_t version, const Select& se
   record.payload = *ProjectPayload(point.payload, select);
   for (const NamedVector& vector : point.vectors) {
     const auto& names = select.vector_names;
-    const bool is_requested =
-        names.empty() || std::find(names.begin(), names.end(), vector.name) != names.end();
+    const bool is_requested = names.empty() || std::ranges::contains(names, vector.name);
     if (select.vectors && is_requested) record.vectors.push_back(vector);
   }
   return record;

@@ -139,7 +139,7 @@ TEST_P(IndexConfigTest, FiltersAtEverySelectivity) {
       for (const Hit& hit : hits) {
         EXPECT_EQ(hit.slot % modulus, 0u);
         ++expected_count;
-        found += std::find(truth.begin(), truth.end(), hit) != truth.end();
+        found += std::ranges::contains(truth, hit);
       }
     }
     EXPECT_GE(static_cast<double>(found), 0.95 * static_cast<double>(expected_count)) << modulus;

@@ -227,10 +227,10 @@ void IvfWriter::Append(IvfNodeId id, std::span<const Entry> entries, const PageP
     }
     const IvfChunk last = node.chunks.back();
     if (last.codes != nullptr || last.count == 0) node.chunks.pop_back();
-    const PagePtr joined =
-        last.codes == nullptr
-            ? codes
-            : JoinCodes(space_, {{{last.codes, 0, last.count}, {codes, 0, entries.size()}}});
+    PagePtr joined = codes;
+    if (last.codes != nullptr) {
+      joined = JoinCodes(space_, {{{last.codes, 0, last.count}, {codes, 0, entries.size()}}});
+    }
     node.chunks.push_back({CodeCountOf(space_, joined), joined});
   });
   if (tree_.node(id).level == 0) {

@@ -14,7 +14,7 @@ namespace {
 constexpr uint64_t kSignBit = uint64_t{1} << 63;
 
 void AppendOrdinal(uint64_t ordinal, std::string* term) {
-  AppendBytesOf(__builtin_bswap64(ordinal), term);
+  AppendBytesOf(std::byteswap(ordinal), term);
 }
 
 void AddTermsOfValue(PayloadValue value, SegmentBuilder* builder) {
@@ -76,7 +76,7 @@ std::string VectorTerm(size_t field_number, uint64_t added_at) {
 
 std::string SparseTerm(uint32_t dimension) {
   std::string term;
-  AppendBytesOf(__builtin_bswap32(dimension), &term);
+  AppendBytesOf(std::byteswap(dimension), &term);
   return term;
 }
 
@@ -91,7 +91,7 @@ double FromOrdinal(uint64_t ordinal) {
 }
 
 uint64_t LastOrdinalOf(std::string_view term) {
-  return __builtin_bswap64(LoadUnaligned<uint64_t>(term.data() + term.size() - sizeof(uint64_t)));
+  return std::byteswap(LoadUnaligned<uint64_t>(term.data() + term.size() - sizeof(uint64_t)));
 }
 
 std::string ValueTerm(ValueTag tag, std::string_view value) {
@@ -133,7 +133,7 @@ uint16_t StripOf(double lat) {
 
 std::string LocationTerm(uint16_t strip, const GeoPoint& location) {
   std::string term = ValueTerm(ValueTag::kLocation);
-  AppendBytesOf(__builtin_bswap16(strip), &term);
+  AppendBytesOf(std::byteswap(strip), &term);
   AppendOrdinal(OrdinalOf(location.lon), &term);
   AppendOrdinal(OrdinalOf(location.lat), &term);
   return term;

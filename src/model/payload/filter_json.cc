@@ -60,7 +60,7 @@ class FilterJsonReader {
     std::vector<std::string_view> seen;  // Small, because `read` rejects unknown keys.
     for (const auto member : object) {
       if (member.value.is_null()) continue;
-      if (std::find(seen.begin(), seen.end(), member.key) != seen.end()) {
+      if (std::ranges::contains(seen, member.key)) {
         return InvalidAt(where, fmt::format("'{}' appears twice", member.key));
       }
       seen.push_back(member.key);

@@ -135,7 +135,7 @@ FilterRef AllOf(const std::vector<FilterRef>& filters) {
   // Clients often repeat the same filter on a query and all of its prefetches.
   std::vector<FilterRef> distinct;
   for (const FilterRef& filter : filters) {
-    if (!filter.empty() && std::find(distinct.begin(), distinct.end(), filter) == distinct.end()) {
+    if (!filter.empty() && !std::ranges::contains(distinct, filter)) {
       distinct.push_back(filter);
     }
   }

@@ -151,7 +151,7 @@ Status CheckOptions(const PayloadIndex& index) {
   };
   for (const Option& option : options) {
     const auto& types = option.types;
-    if (!option.is_set || std::find(types.begin(), types.end(), index.type) != types.end()) {
+    if (!option.is_set || std::ranges::contains(types, index.type)) {
       continue;
     }
     return InvalidArgument(fmt::format("an index of type {} has no option '{}'",

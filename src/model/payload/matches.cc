@@ -48,8 +48,7 @@ class Matcher {
     return is_member.value_or(false);
   }
   bool EvaluateOne(const HasVector& condition) {
-    return std::find(input_.vector_names.begin(), input_.vector_names.end(), condition.name) !=
-           input_.vector_names.end();
+    return std::ranges::contains(input_.vector_names, condition.name);
   }
   bool EvaluateOne(const Slice& slice) { return input_.id != nullptr && slice.Has(*input_.id); }
   bool EvaluateOne(const Nested& nested) {

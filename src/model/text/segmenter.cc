@@ -192,7 +192,7 @@ SymbolForms SymbolFormsOf(std::string_view text, std::string_view word) {
   SymbolForms forms;
   if (absl::ascii_isdigit(word.front())) return forms;
   const auto begin = static_cast<size_t>(word.data() - text.data());
-  if (begin > 0 && std::string_view(".#@$").find(text[begin - 1]) != std::string_view::npos) {
+  if (begin > 0 && std::string_view(".#@$").contains(text[begin - 1])) {
     size_t previous = begin - 1;
     while (previous > 0 && (text[--previous] & 0xC0) == 0x80) {
     }
@@ -250,8 +250,8 @@ void ForEachOneCharacterWord(std::string_view text,
     ForEachDictionaryWord(run, [&](std::string_view word) {
       const std::string_view first = FirstCharacters(word, 1);
       const std::string_view rest = word.substr(first.size());
-      const bool has_particle = !rest.empty() && CountHangul(word) <= 3 &&
-                                kParticles.find(FirstCharacters(rest, 1)) != std::string_view::npos;
+      const bool has_particle =
+          !rest.empty() && CountHangul(word) <= 3 && kParticles.contains(FirstCharacters(rest, 1));
       if (has_particle || (rest.empty() && IsIdeographic(word))) visit(first);
     });
   }

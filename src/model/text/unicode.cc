@@ -200,7 +200,7 @@ size_t CountHangul(std::string_view text) {
 
 std::string_view FoldGlyphVariants(std::string_view text, std::string* buffer) {
   // In UTF-8, all full-width and half-width forms and Latin ligatures start with the byte 0xEF.
-  if (text.find('\xEF') == std::string_view::npos) return text;
+  if (!text.contains('\xEF')) return text;
   UErrorCode error = U_ZERO_ERROR;
   const icu::Normalizer2* const normalizer = icu::Normalizer2::getNFKDInstance(error);
   VECTRON_CHECK(U_SUCCESS(error));

@@ -164,9 +164,8 @@ Status ClusterJoiner::CheckPeer(const std::string& address, const cluster::Proce
   // a peer's address, so that peer is treated as unreachable. A cluster id mismatch is a certain
   // misconfiguration only if this node is standalone and is configured to join the other cluster.
   if (identity.initial_members.size() != 1 || identity.known_nodes().size() > 1) return OkStatus();
-  const bool is_configured =
-      std::find(options_.peers.begin(), options_.peers.end(), address) != options_.peers.end() ||
-      std::find(options_.join.begin(), options_.join.end(), address) != options_.join.end();
+  const bool is_configured = std::ranges::contains(options_.peers, address) ||
+                             std::ranges::contains(options_.join, address);
   if (!is_configured || hello.cluster_id().empty() || hello.cluster_id() == identity.cluster_id) {
     return OkStatus();
   }

@@ -37,7 +37,7 @@ Status StoredVectors::ForEach(absl::FunctionRef<void(std::span<const float>)> vi
 StatusOr<std::vector<std::string>> StoredVectors::KeysOf(std::span<const Number> numbers) const {
   VECTRON_ASSIGN_OR_RETURN(std::vector<std::string> keys,
                            NumberReader(store_.get(), snapshot_, end_).KeysOf(numbers));
-  if (context_ == nullptr || std::find(keys.begin(), keys.end(), "") == keys.end()) return keys;
+  if (context_ == nullptr || !std::ranges::contains(keys, "")) return keys;
   // A write batch reaches the store before it reaches the indexes.
   const std::shared_ptr<const storage::Snapshot> published = context_->published_snapshot();
   NumberReader earlier(store_.get(), published.get());

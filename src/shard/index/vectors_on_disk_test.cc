@@ -270,7 +270,7 @@ TEST_F(VectorsOnDiskTest, CompactionErasesAReplacedVector) {
       reinterpret_cast<const char*>(secret.points[0].vectors[0].values.data()), 64);
   const auto is_in_a_file = [&] {
     for (const auto& file : FilesIn(options_.dir)) {
-      if (ReadWholeFile(file).value().value_or("").find(bytes) != std::string::npos) return true;
+      if (ReadWholeFile(file).value().value_or("").contains(bytes)) return true;
     }
     return false;
   };

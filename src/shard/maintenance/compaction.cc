@@ -100,7 +100,7 @@ Status Compaction::PurgeIndexes() {
   const IndexSet::Members members = state_->indexes.members();
   for (const IndexSet::Member& member : *members) {
     if (garbage_.vector_count == 0 || !member.index->has_vector_field() ||
-        std::find(keys.begin(), keys.end(), member.index->key()) == keys.end()) {
+        !std::ranges::contains(keys, member.index->key())) {
       continue;
     }
     if (!member.index->is_current) return MakeError(Reason::kUnavailable, "an index has changed");

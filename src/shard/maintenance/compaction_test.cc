@@ -33,8 +33,7 @@ class CompactionTest : public ShardFixture {
   bool AnyFileContains(std::string_view bytes) const {
     for (const auto& entry : std::filesystem::recursive_directory_iterator(options_.dir)) {
       if (!entry.is_regular_file()) continue;
-      if (ReadWholeFile(entry.path()).value().value_or("").find(bytes) != std::string::npos)
-        return true;
+      if (ReadWholeFile(entry.path()).value().value_or("").contains(bytes)) return true;
     }
     return false;
   }

@@ -79,7 +79,7 @@ TEST_F(ShardSparseTest, SearchAndTermCountsApplyFiltersAndHitsIncludeVectors) {
                               std::to_string(group) + "}}]}");
     IdsAndScores expected;
     for (const Point& point : points) {
-      if (point.payload.find(": " + std::to_string(group)) == std::string::npos) continue;
+      if (!point.payload.contains(": " + std::to_string(group))) continue;
       expected.emplace_back(point.id.number(), point.vectors[0].values[1]);
     }
     std::sort(expected.begin(), expected.end(), [](const auto& a, const auto& b) {

@@ -267,7 +267,7 @@ StatusOr<bool> CatchUpSome(ShardState& state, absl::FunctionRef<bool(const Membe
 
 Status CatchUp(ShardState& state, std::span<const std::string> keys) {
   const auto is_wanted = [keys](const Member& member) {
-    return std::find(keys.begin(), keys.end(), member.index->key()) != keys.end();
+    return std::ranges::contains(keys, member.index->key());
   };
   return CatchUpSome(state, is_wanted, kNoDeadline).status();
 }

@@ -19,7 +19,7 @@ namespace {
 // In version 1.0, each checkpoint was a directory named after its log index, with a file per field.
 Status KeepVersion1Checkpoint(const Schema& schema, const std::string& dir) {
   VECTRON_ASSIGN_OR_RETURN(std::vector<std::string> names, storage::ListDirectory(dir));
-  if (std::find(names.begin(), names.end(), "MANIFEST") != names.end()) return OkStatus();
+  if (std::ranges::contains(names, "MANIFEST")) return OkStatus();
   std::erase_if(names, [](const std::string& name) {
     return !std::all_of(name.begin(), name.end(), absl::ascii_isdigit);
   });

@@ -32,7 +32,7 @@ static_assert(kKeysPerPage * (kPointKeyBytesMax + 4) < UINT16_MAX);
 
 std::string BigEndian(uint64_t number) {
   std::string bytes;
-  index::AppendBytesOf(__builtin_bswap64(number), &bytes);
+  index::AppendBytesOf(std::byteswap(number), &bytes);
   return bytes;
 }
 
@@ -43,7 +43,7 @@ Status MalformedNumbersError(const Store& store) {
 
 StatusOr<uint64_t> FromBigEndian(const Store& store, std::string_view bytes) {
   if (bytes.size() != sizeof(uint64_t)) return MalformedNumbersError(store);
-  return __builtin_bswap64(LoadUnaligned<uint64_t>(bytes.data()));
+  return std::byteswap(LoadUnaligned<uint64_t>(bytes.data()));
 }
 
 StatusOr<BitmapChunk> DecodeChunk(const Store& store, std::string_view bytes) {

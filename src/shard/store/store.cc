@@ -111,8 +111,7 @@ bool FitsFamily(storage::Family family, std::string_view key,
 // Adds `dir` to the message of `status` unless it is already there.
 Status AnnotateWithDir(const std::string& dir, const Status& status) {
   const bool mentions_dir =
-      std::string_view(status.message().data(), status.message().size()).find(dir) !=
-      std::string_view::npos;
+      std::string_view(status.message().data(), status.message().size()).contains(dir);
   return mentions_dir ? status : Annotate(status, fmt::format("database {}", dir));
 }
 
@@ -374,7 +373,7 @@ StatusOr<std::vector<NamedVector>> Store::ReadVectors(std::string_view key,
   for (size_t field_number = 0; field_number < schema_.size(); ++field_number) {
     const VectorConfig& config = schema_.vector(field_number);
     if (!live.Has(field_number)) continue;
-    if (!names.empty() && std::find(names.begin(), names.end(), config.name) == names.end()) {
+    if (!names.empty() && !std::ranges::contains(names, config.name)) {
       continue;
     }
     VECTRON_ASSIGN_OR_RETURN(auto vector, ReadVector(field_number, key, snapshot));

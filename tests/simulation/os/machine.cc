@@ -6,6 +6,7 @@
 #include <sys/prctl.h>
 #include <sys/random.h>
 #include <sys/resource.h>
+#include <sys/sysinfo.h>
 #include <ucontext.h>
 #include <unistd.h>
 
@@ -15,10 +16,8 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
-#include <random>
 #include <string>
 #include <string_view>
-#include <thread>
 #include <utility>
 
 #include "scheduler.h"
@@ -91,11 +90,6 @@ int vectron::simulation::UpdateMemoryUsageFile() {
   return fd;
 }
 
-// It would use the processor's random number instructions.
-unsigned std::random_device::_M_getval() { return static_cast<unsigned>(NextRandom()); }
-
-unsigned std::thread::hardware_concurrency() noexcept { return kCoreCount; }
-
 extern "C" {
 
 ssize_t getrandom(void* buffer, size_t size, unsigned) {
@@ -145,6 +139,8 @@ int getrlimit(__rlimit_resource_t resource, rlimit* limit) noexcept {
   *limit = {.rlim_cur = 65'536, .rlim_max = 65'536};
   return 0;
 }
+
+int get_nprocs() noexcept { return kCoreCount; }
 
 int sched_getcpu() noexcept { return 0; }
 

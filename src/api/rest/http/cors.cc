@@ -20,8 +20,7 @@ CorsPolicy::CorsPolicy(std::vector<std::string> origins)
     : origins_(std::move(origins)), allows_all_(origins_ == std::vector<std::string>{"*"}) {}
 
 bool CorsPolicy::Allows(std::string_view origin) const {
-  return !origin.empty() &&
-         (allows_all_ || std::find(origins_.begin(), origins_.end(), origin) != origins_.end());
+  return !origin.empty() && (allows_all_ || std::ranges::contains(origins_, origin));
 }
 
 std::string CorsPolicy::HeaderLines(std::string_view origin) const {

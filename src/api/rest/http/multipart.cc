@@ -47,7 +47,7 @@ Status MultipartFieldReader::SkipToField() {
     VECTRON_ASSIGN_OR_RETURN(std::string header, SkipPast("\r\n\r\n"));
     std::erase_if(header, [](char c) { return c == '"' || c == ' '; });
     std::replace(header.begin(), header.end(), '\r', ';');
-    if ((header + ";").find(fmt::format(";name={};", field_)) != std::string::npos) break;
+    if ((header + ";").contains(fmt::format(";name={};", field_))) break;
   }
   state_ = State::kInField;
   return OkStatus();

@@ -311,8 +311,7 @@ void WriteCodes(const VectorConfig& field, const ShardStats& stats, JsonWriter* 
     if (codes.field == field.name) return write(codes.bits, codes.reason);
   }
   const std::vector<std::string>& lists = stats.ivf_fields;
-  if (field.quantization != Quantization::kAuto &&
-      std::find(lists.begin(), lists.end(), field.name) == lists.end()) {
+  if (field.quantization != Quantization::kAuto && !std::ranges::contains(lists, field.name)) {
     write(BitsPerDimension(GraphQuantizationOf(field)), "configured");
   }
 }

@@ -203,7 +203,7 @@ bool VectorSelector::Add(const std::string& name) {
 }
 
 bool VectorSelector::Includes(const std::string& name) const {
-  return names.empty() || std::find(names.begin(), names.end(), name) != names.end();
+  return names.empty() || std::ranges::contains(names, name);
 }
 
 Status CheckSelectorPathCount(const PayloadSelector& selector) {

@@ -25,7 +25,7 @@
 namespace vectron::api::rest {
 
 inline bool IsOneOf(std::string_view key, std::initializer_list<std::string_view> names) {
-  return std::find(names.begin(), names.end(), key) != names.end();
+  return std::ranges::contains(names, key);
 }
 
 // Validates a string id from a client. A UUID in any common notation is normalized (see

@@ -107,8 +107,7 @@ class FormulaParser {
     simdjson::dom::object object;
     if (value.get(object) != simdjson::SUCCESS) return InvalidArgument("expected an object");
     for (const auto member : object) {
-      if (std::find(allowed_keys.begin(), allowed_keys.end(), member.key) != allowed_keys.end())
-        continue;
+      if (std::ranges::contains(allowed_keys, member.key)) continue;
       return InvalidArgument(fmt::format("unknown field '{}'", member.key.substr(0, 64)));
     }
     return object;

@@ -166,7 +166,7 @@ Status JsonReader::ReadMemberKey(std::string_view* raw, std::vector<std::string_
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + raw->size() * (seen->size() + 1)));
   const bool is_escaped = raw->find('\\') != std::string_view::npos;
   const auto is_same = [&](std::string_view other) {
-    if (!is_escaped && other.find('\\') == std::string_view::npos) return other == *raw;
+    if (!is_escaped && !other.contains('\\')) return other == *raw;
     return UnescapeJsonString(other) == UnescapeJsonString(*raw);
   };
   if (std::any_of(seen->begin(), seen->end(), is_same)) {

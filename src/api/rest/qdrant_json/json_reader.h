@@ -110,9 +110,8 @@ Status JsonReader::ReadObject(Visit visit) {
       std::string_view raw;
       VECTRON_RETURN_IF_ERROR(ReadMemberKey(&raw, &seen));
       path_.back().key = raw;
-      VECTRON_RETURN_IF_ERROR(raw.find('\\') == std::string_view::npos
-                                  ? visit(raw)
-                                  : visit(std::string_view(UnescapeJsonString(raw))));
+      VECTRON_RETURN_IF_ERROR(
+          !raw.contains('\\') ? visit(raw) : visit(std::string_view(UnescapeJsonString(raw))));
       path_.back().key = {};
       scanner_.SkipSpace();
       if (scanner_.TryConsume('}')) break;

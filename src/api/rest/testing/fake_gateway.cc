@@ -311,7 +311,7 @@ Record FakeGateway::MakeRecord(const Collection& collection, const Point& point,
   if (!select.vectors) return record;
   for (const NamedVector& vector : point.vectors) {
     const auto& names = select.vector_names;
-    if (names.empty() || std::find(names.begin(), names.end(), vector.name) != names.end()) {
+    if (names.empty() || std::ranges::contains(names, vector.name)) {
       record.vectors.push_back(vector);
     }
   }

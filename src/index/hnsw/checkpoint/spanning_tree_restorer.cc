@@ -99,7 +99,7 @@ bool SpanningTreeRestorer::TryAttach(Slot slot, Slot parent) {
 bool SpanningTreeRestorer::MakeLink(Slot from, Slot to) {
   std::vector<Slot> links;
   graph_.CopyLinks(from, 0, &links);
-  if (std::find(links.begin(), links.end(), to) != links.end()) return true;
+  if (std::ranges::contains(links, to)) return true;
   if (links.size() == graph_.degree_max(0)) {
     // The neighbor list is full. Replace the farthest neighbor that is not connected by a tree
     // edge. The farthest neighbors are at the end of the list.

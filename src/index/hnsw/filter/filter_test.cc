@@ -175,7 +175,7 @@ class EveryPlan : public ::testing::TestWithParam<FilterPlan> {
       EXPECT_EQ(hits.size(), truth.size());
       expected_count += truth.size();
       for (const Hit& hit : truth) {
-        found += std::find(hits.begin(), hits.end(), hit) != hits.end();
+        found += std::ranges::contains(hits, hit);
       }
       for (const Hit& hit : hits) {
         EXPECT_TRUE(roaring_bitmap_contains(filter.filter_slots, hit.slot));
@@ -348,7 +348,7 @@ class PredicateWithKnownCount : public ::testing::Test {
       options.filter = [&](Slot slot) { return matches_.contains(slot); };
       options.exact = true;
       for (const Hit& hit : SearchOrDie(*index_, query, options)) {
-        found += std::find(hits.begin(), hits.end(), hit) != hits.end();
+        found += std::ranges::contains(hits, hit);
       }
     }
     return {static_cast<double>(found) / static_cast<double>(10 * queries.size()),

@@ -308,7 +308,7 @@ void GraphBuilder::AddLinkLocked(const Scorer& scorer, Slot from, int level, Slo
                                  LinkScratch* scratch) {
   std::vector<Slot>& neighbors = scratch->neighbors;
   graph_.CopyLinks(from, level, &neighbors);
-  if (std::find(neighbors.begin(), neighbors.end(), to) != neighbors.end()) return;
+  if (std::ranges::contains(neighbors, to)) return;
   if (neighbors.size() < graph_.degree_max(level)) {
     graph_.SetLink(from, level, neighbors.size(), to);
     return;

@@ -138,7 +138,7 @@ void NeighborSelector::SelectForNewNode(const Scorer& scorer, size_t count_max,
   AddUnoccluded(scorer, {1.0f, count_max}, scratch);
   if (selected.size() == count_max) return;
   std::erase_if(scratch->candidates, [&](const Candidate& candidate) {
-    return std::find(selected.begin(), selected.end(), candidate.slot) != selected.end();
+    return std::ranges::contains(selected, candidate.slot);
   });
   AddUnoccluded(scorer, {AlphaOf(scorer), count_max}, scratch);
 }
@@ -158,7 +158,7 @@ void NeighborSelector::SelectFromPartlySorted(const Scorer& scorer, size_t count
   }
   candidates.resize(std::min(candidates.size(), kSortedFactor * count_max));
   std::erase_if(candidates, [&](const Candidate& candidate) {
-    return std::find(selected.begin(), selected.end(), candidate.slot) != selected.end();
+    return std::ranges::contains(selected, candidate.slot);
   });
   AddUnoccluded(scorer, {AlphaOf(scorer), count_max}, scratch);
 }
