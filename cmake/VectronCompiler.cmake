@@ -43,6 +43,8 @@ if("${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}" MATCHES "^(GNU 16|Cl
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   target_compile_options(vectron_flags INTERFACE -Wthread-safety -Werror=thread-safety)
+  # Debian 12's Abseil includes <ciso646>, which has a #warning.
+  target_compile_options(vectron_flags INTERFACE -Wno-cpp)
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # False positives from gcc in inlined std::string and std::vector code.

@@ -16,8 +16,10 @@ vectron_library(vectron_base
     logging.cc
     memory_governor.cc
     metrics.cc
+    mutex.cc
     periodic_task.cc
     process_memory.cc
+    random_device.cc
     runtime.cc
     scheduler.cc
     sha256.cc

@@ -52,13 +52,7 @@ class CondVar {
   }
 
   // Returns false if `timeout` expired without a notification.
-  bool WaitFor(Mutex& mutex, std::chrono::nanoseconds timeout)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex) {
-    std::unique_lock<std::mutex> lock(mutex.mutex_, std::adopt_lock);
-    const auto result = cond_.wait_for(lock, timeout);
-    lock.release();
-    return result == std::cv_status::no_timeout;
-  }
+  bool WaitFor(Mutex& mutex, std::chrono::nanoseconds timeout) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex);
 
   // Waits for a notification, at most until `clock` reaches `deadline`, which may be kNoDeadline.
   // Returns false, without waiting, if the deadline has already passed.

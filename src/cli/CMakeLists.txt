@@ -29,7 +29,7 @@ vectron_library(vectron_cli
   DEPS vectron_net vectron_proto_v1 vectron_server
   PRIVATE_DEPS CLI11::CLI11 vectron_net_http vectron_proto_grpc)
 
-add_library(vectron_main OBJECT main.cc random_device.cc)
+add_library(vectron_main OBJECT main.cc)
 vectron_precompile(vectron_main COLD SOURCES main.cc)
 target_link_libraries(vectron_main PRIVATE vectron_cli CLI11::CLI11)
 
