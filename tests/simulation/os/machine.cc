@@ -114,6 +114,9 @@ FILE* fopen64(const char* path, const char* mode) {
   return fd < 0 ? nullptr : fdopen(fd, mode);
 }
 
+// File streams call one of the two, depending on how the C++ runtime was built.
+FILE* fopen(const char* path, const char* mode) { return fopen64(path, mode); }
+
 // Keeps the data directory's real path, which differs between runs, out of the server's messages.
 char* realpath(const char* path, char* resolved) noexcept {
   if (!std::string_view(path).starts_with("/proc/self/cwd")) return REAL(realpath)(path, resolved);
