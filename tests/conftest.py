@@ -13,7 +13,10 @@ import sys
 
 import pytest
 
+from vectron.embedding_server import limit_hub_timeout
 from vectron_tools import ROOT, texmex, vectron_process
+
+limit_hub_timeout()  # Some tests download models themselves.
 
 
 def pytest_addoption(parser):

@@ -72,6 +72,14 @@ def _cache_dir():
     return os.environ.get("FASTEMBED_CACHE_PATH") or os.path.join(user_cache, "vectron", "models")
 
 
+def limit_hub_timeout():
+    """Call this before importing the model hub's client, whose HTTP library fails with "timeout is
+    too large" on the values that some mirrors recommend."""
+    value = os.environ.get("HF_HUB_ETAG_TIMEOUT", "")
+    if value.isdecimal():
+        os.environ["HF_HUB_ETAG_TIMEOUT"] = str(min(int(value), 24 * 3600))
+
+
 @functools.cache
 def _text_embedding_class():
     """Imports FastEmbed and registers DEFAULT_MODEL, which it does not list under that name."""
@@ -133,6 +141,7 @@ class Models:
     """The loaded models. Thread-safe. Loading one model does not delay the others."""
 
     def __init__(self):
+        limit_hub_timeout()
         self._loaded = {}  # by kind and lower-case name, in the order of loading
         self._load_locks = collections.defaultdict(threading.Lock)  # likewise
         self._lock = threading.Lock()
