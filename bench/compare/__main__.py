@@ -21,7 +21,10 @@ import pathlib
 import re
 import signal
 import sys
+import threading
 import time
+
+from tqdm import tqdm
 
 from bench.harness import BenchError, K, MissingDependency, dataset
 from bench.harness.reporting import existing_path
@@ -332,6 +335,7 @@ def _compare(arguments):
 
 
 def main():
+    tqdm.set_lock(threading.RLock())  # Its own lock would start a process that outlives a kill.
     arguments = _parse_arguments()
     sys.stdout.reconfigure(line_buffering=True)
     os.environ["PATH"] = f"{arguments.tools / 'programs' / 'bin'}:{os.environ['PATH']}"

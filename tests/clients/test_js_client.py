@@ -2,7 +2,6 @@
 
 import os
 import pathlib
-import re
 import shutil
 import subprocess
 
@@ -31,7 +30,7 @@ def js_directory(tmp_path_factory):
 
 def test_js_client(js_directory, shared_server):
     completed = subprocess.run(
-        ["node", "--test", "client_test.mjs"],
+        ["node", "--test", "--test-reporter=tap", "client_test.mjs"],
         cwd=js_directory,
         timeout=300,
         env={**os.environ, "VECTRON_URL": shared_server.http_url},
@@ -40,6 +39,4 @@ def test_js_client(js_directory, shared_server):
         check=False,
     )
     assert completed.returncode == 0, completed.stdout + completed.stderr
-    # Make sure that all four tests ran. The pattern matches the summary line of both the "tap" and
-    # the "spec" test reporter of Node.js.
-    assert re.search(r"^\W+ pass 4$", completed.stdout, re.MULTILINE), completed.stdout
+    assert "# pass 4" in completed.stdout.splitlines(), completed.stdout

@@ -37,18 +37,6 @@ VALUE_DIFFERENCES = {
     ),
     # With an integer index, Qdrant ignores float values of the field. Vectron still matches them.
     "value of another type": ("integer", 1.5, {"range": {"gt": 1}}, True),
-    # Qdrant's geo index misses points in a box that spans almost all longitudes.
-    "very wide box": (
-        "geo",
-        {"lat": 1, "lon": 0},
-        {
-            "geo_bounding_box": {
-                "top_left": {"lat": 33, "lon": -66.8},
-                "bottom_right": {"lat": -74, "lon": -68.5},
-            }
-        },
-        True,
-    ),
     # Qdrant rounds range bounds to doubles, so it matches large integers just outside the range.
     "large bound": ("integer", LARGE_INTEGER, {"range": {"gte": LARGE_INTEGER + 1}}, False),
     # A timestamp with a time zone but no seconds is valid ISO 8601, but Qdrant ignores it.

@@ -113,11 +113,13 @@ def test_every_route_and_option_can_be_sent(connect):
         )
 
 
-def typed_dicts(annotation):
+def typed_dicts(annotation, enclosing=()):
+    if isinstance(annotation, typing.TypeAliasType) and annotation not in enclosing:
+        yield from typed_dicts(annotation.__value__, (*enclosing, annotation))
     if typing.is_typeddict(annotation):
         yield annotation
     for each in typing.get_args(annotation):
-        yield from typed_dicts(each)
+        yield from typed_dicts(each, enclosing)
 
 
 def test_every_option_and_result_is_typed_and_documented():
