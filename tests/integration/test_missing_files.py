@@ -57,7 +57,9 @@ def store_dir(data):
 CASES = {
     "the manifest of a store": lambda data: (only(store_dir(data).glob("MANIFEST-*")),) * 2,
     "the store's CURRENT": lambda data: (store_dir(data) / "CURRENT",) * 2,
-    "an SST file of a store": lambda data: (next(store_dir(data).glob("*.sst")),) * 2,
+    # A kill can leave the input of a compaction behind, which nothing needs. The first file is not
+    # compacted in this test.
+    "an SST file of a store": lambda data: (min(store_dir(data).glob("*.sst")),) * 2,
     "a store": lambda data: (store_dir(data),) * 2,
     "a shard's state": lambda data: (store_dir(data).parent,) * 2,
     "a shard's CURRENT": lambda data: (shard_dir(data) / "CURRENT",) * 2,
