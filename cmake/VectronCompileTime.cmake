@@ -4,6 +4,8 @@
 # Other builds use no precompiled headers, so that they find missing includes and their
 # compile_commands.json works with clang-tidy and editors.
 if(NOT VECTRON_UNITY_BUILD OR NOT CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  # Debian 12's Abseil uses uintptr_t without including this.
+  add_compile_options("$<$<COMPILE_LANGUAGE:CXX>:SHELL:-include cstdint>")
   function(vectron_precompile)
   endfunction()
   return()
