@@ -514,7 +514,7 @@ TEST_F(ShardTest, ConditionalWriteSkipsPointsModifiedAfterGivenLogIndex) {
     return *DecodeWriteResult(*applied->front());
   };
   EXPECT_EQ(write(SetPayload{ids, R"({"seen":1})"}), 1u);
-  EXPECT_EQ(!GetFrom(*shard_, ids, kSelectAll)->at(0).payload.contains("seen"), false);
+  EXPECT_TRUE(GetFrom(*shard_, ids, kSelectAll)->at(0).payload.contains("seen"));
   EXPECT_EQ(GetFrom(*shard_, ids, kSelectAll)->at(1).payload.find("seen"), std::string::npos);
   // The SetPayload above rewrote point 1, so it is now skipped too.
   EXPECT_EQ(write(DeletePoints{ids}), 0u);
