@@ -102,19 +102,25 @@ QUERY_DIFFERENCES = {
 }
 
 
+def count_matches(engine, value, predicate):
+    """Stores one point with `value`, counts the matches of `predicate`, and closes `engine`."""
+    with contextlib.closing(engine):
+        engine.write("upsert", {"points": [{"id": 1, "vector": {}, "payload": {"v": value}}]})
+        return engine.count({"filter": {"must": [{"key": "v", **predicate}]}})
+
+
 @pytest.mark.parametrize("name", VALUE_DIFFERENCES)
 def test_intended_value_difference(shared_server, tmp_path, name):
     index, value, predicate, matches = VALUE_DIFFERENCES[name]
     indexes = {"v": index} if index else {}
-    for engine, expected in (
-        (Vectron(shared_server, indexes), matches),
-        (Qdrant(tmp_path, indexes), not matches),
-    ):
-        with contextlib.closing(engine):
-            engine.write("upsert", {"points": [{"id": 1, "vector": {}, "payload": {"v": value}}]})
-            assert engine.count({"filter": {"must": [{"key": "v", **predicate}]}}) == expected, (
-                engine
-            )
+    assert count_matches(Vectron(shared_server, indexes), value, predicate) == matches
+    assert count_matches(Qdrant(tmp_path, indexes), value, predicate) == (not matches)
+
+
+def test_geo_index_finds_a_location_in_a_box_of_almost_all_longitudes(shared_server, tmp_path):
+    box = {"top_left": {"lat": 33, "lon": -66.8}, "bottom_right": {"lat": -74, "lon": -68.5}}
+    for engine in (Vectron(shared_server, {"v": "geo"}), Qdrant(tmp_path, {"v": "geo"})):
+        assert count_matches(engine, {"lat": 1, "lon": 0}, {"geo_bounding_box": box}) == 1, engine
 
 
 @pytest.mark.parametrize("name", QUERY_DIFFERENCES)
