@@ -36,6 +36,8 @@ endif()
 add_library(vectron_flags INTERFACE)
 target_include_directories(vectron_flags INTERFACE "${CMAKE_SOURCE_DIR}/src")
 target_compile_options(vectron_flags INTERFACE -Wall -Wextra -Wno-missing-field-initializers)
+# Debian 12's Abseil includes <ciso646>, which has a #warning.
+target_compile_options(vectron_flags INTERFACE -Wno-cpp)
 # Warnings are errors only with the compilers that CI uses, so that a newer one cannot break a
 # user's build.
 if("${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}" MATCHES "^(GNU 16|Clang 22)\\.")
@@ -43,15 +45,11 @@ if("${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}" MATCHES "^(GNU 16|Cl
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   target_compile_options(vectron_flags INTERFACE -Wthread-safety -Werror=thread-safety)
-  # Debian 12's Abseil includes <ciso646>, which has a #warning.
-  target_compile_options(vectron_flags INTERFACE -Wno-cpp)
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # False positives from gcc in inlined std::string and std::vector code.
   target_compile_options(vectron_flags INTERFACE -Wno-restrict -Wno-array-bounds
                          -Wno-stringop-overflow -Wno-stringop-overread -Wno-maybe-uninitialized)
-  # Debian 12's Abseil includes <ciso646>, which has a #warning.
-  target_compile_options(vectron_flags INTERFACE -Wno-cpp)
   # In a unity build gcc treats every source as a header and warns about its file-local types.
   target_compile_options(vectron_flags INTERFACE -Wno-subobject-linkage)
 endif()
