@@ -92,6 +92,14 @@ def test_the_grid_says_where_a_peer_was_too_slow():
     assert "too slow" in sections.tables(document)
 
 
+def test_the_losses_include_those_of_the_grid():
+    document = published_run("qdrant-single-grid-1")
+    for system, seconds in (("vectron", 9000), ("qdrant", 3000)):
+        cells_of(document, "ingestion", system)[0]["result"]["acknowledged_s"] = seconds
+    losses = sections.overview(document, no_image).split("### Where Vectron loses")[1]
+    assert "3× (9,000 / 3,000)" in losses.split("###")[0]
+
+
 def test_summary_counts_the_disrupted_time_of_the_worst_data_requests():
     document = published_run("qdrant-cluster")
     document["runs"]["qdrant-cluster"]["settings"]["fault_rate"] = 20

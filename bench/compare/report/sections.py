@@ -340,8 +340,7 @@ def overview(document, image_url):
     losses = {
         title: pairs
         for title, pairs in rows.items()
-        if not is_in_grid(_first_cell(pairs))
-        and any(p.theirs and p.winner is p.theirs for p in pairs.values())
+        if any(p.theirs and p.winner is p.theirs for p in pairs.values())
     }
     if losses:
         parts += ["### Where Vectron loses", _ratio_table(losses)]
