@@ -15,6 +15,7 @@ import numpy as np
 
 from bench.harness import BenchError, dataset
 from bench.harness.reporting import print_status
+from vectron.embedding_server import limit_hub_timeout
 
 MODEL = "sentence-transformers/all-mpnet-base-v2"
 QUERY_COUNT = 1000
@@ -81,6 +82,7 @@ def generate(archive, directory, rows):
 
 def load_model():
     """Downloads MODEL, and returns a function from n words to their (n, 768) float32 embeddings."""
+    limit_hub_timeout()
     from huggingface_hub import hf_hub_download
     from safetensors import safe_open
     from tokenizers import Tokenizer
