@@ -96,7 +96,7 @@ CHARTS = {
     "milvus": Chart(
         name="milvus",
         repository="https://zilliztech.github.io/milvus-helm",
-        version="5.0.19",
+        version="5.0.38",
         single={
             "cluster.enabled": "false",
             "etcd.replicaCount": 1,
@@ -123,7 +123,7 @@ CHARTS = {
     "weaviate": Chart(
         name="weaviate",
         repository="https://weaviate.github.io/weaviate-helm",
-        version="17.8.3",
+        version="17.9.1",
         single={},
         cluster={"replicas": 3},
         # The default Services would expose an unauthenticated server through a load balancer.
@@ -138,7 +138,7 @@ CHARTS = {
     "qdrant": Chart(
         name="qdrant",
         repository="https://qdrant.github.io/qdrant-helm",
-        version="1.19.0",
+        version="1.21.0",
         single={},
         cluster={"replicaCount": 3},
         benchmark={"config.telemetry_disabled": "true"},
