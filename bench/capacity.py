@@ -11,7 +11,6 @@ from bench.replication import EVENTUAL_SEARCH, SEARCH, UPSERT
 from vectron_tools import local_cluster
 
 LAYOUTS = "1x1,3x1,7x1r,3x3,9x9"
-CLIENTS_PER_NODE = 8
 REQUESTS_PER_NODE = 1_500
 # By workload: the layout to compare with, and the goals for the others.
 GOALS = {
@@ -22,13 +21,13 @@ GOALS = {
 }
 
 
-def busiest_cpu_us(cluster, requests):
+def busiest_cpu_us(cluster, requests, clients_per_node):
     """Returns the CPU time per request of the busiest node. Each node gets an equal share."""
     nodes = cluster.nodes
     count = REQUESTS_PER_NODE * len(nodes)
     before = [node.cpu_seconds() for node in nodes]
     requests = itertools.islice(itertools.cycle(requests), count)
-    rest.send_all(nodes, requests, CLIENTS_PER_NODE * len(nodes))
+    rest.send_all(nodes, requests, clients_per_node * len(nodes))
     replication.wait_idle(cluster)
     return max(1e6 * (node.cpu_seconds() - start) / count for node, start in zip(nodes, before))
 
@@ -50,7 +49,8 @@ def measure(arguments, directory):
         for name, number in itertools.product(GOALS, range(arguments.rounds)):
             print_status(f"{name}: round {number + 1}")
             for layout, cluster in measures.alternating(clusters.items(), number):
-                result[name][layout].append(busiest_cpu_us(cluster, bench.workloads[name]))
+                cpu_us = busiest_cpu_us(cluster, bench.workloads[name], arguments.clients)
+                result[name][layout].append(cpu_us)
     return {"rows": bench.rows, "cpu_us": result}
 
 

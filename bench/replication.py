@@ -254,7 +254,7 @@ def parse_arguments(name="replication", description=__doc__, **defaults):
     parser.add_argument("--rows", type=int, help="points to load (default: all)")
     parser.add_argument("--rounds", type=int, help="rounds per workload")
     parser.add_argument("--seconds", type=float, help="duration of a round")
-    parser.add_argument("--clients", type=int, default=8, help="connections to the first node")
+    parser.add_argument("--clients", type=int, default=8, help="connections per node that is used")
     parser.add_argument(
         "--ef", type=int, default=24, help="hnsw_ef of the searches; 0: the default"
     )
