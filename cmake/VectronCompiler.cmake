@@ -45,6 +45,8 @@ if("${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}" MATCHES "^(GNU 16|Cl
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   target_compile_options(vectron_flags INTERFACE -Wthread-safety -Werror=thread-safety)
+  # libstdc++ asks to unroll some loops, which clang cannot always do with a sanitizer.
+  target_compile_options(vectron_flags INTERFACE -Wno-pass-failed)
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # False positives from gcc in inlined std::string and std::vector code.
