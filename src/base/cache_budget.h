@@ -52,6 +52,9 @@ class CacheBudget {
   void Unregister(Cache* cache);
   // Returns whether `cache` may grow now. Takes no lock and makes no system call.
   bool HasRoom(const Cache& cache) const;
+  // Returns whether the node can spare any memory. If so, a small cache that is needed for current
+  // work may grow without room, at the expense of the least recently used ones.
+  bool has_capacity() const { return capacity_bytes_ > 0; }
   // Records that a request uses `cache`, which `wants_room` if it lacks some of its data.
   void RecordUse(const Cache& cache, bool wants_room);
   // Bytes are cached, then evicted, and freed once their last reader has finished. A slow reader

@@ -27,9 +27,10 @@ uint64_t Fingerprint(std::span<const float> vector) {
 }
 
 ExternalVectors::ExternalVectors(size_t dimension, std::shared_ptr<const VectorSource> source,
-                                 Context context)
+                                 CacheBudget* budget, Context context)
     : dimension_(dimension),
       source_(std::move(source)),
+      budget_(budget),
       context_(std::move(context)),
       recent_(kRecentCount * (sizeof(Tag) + dimension * sizeof(float))) {}
 
@@ -111,9 +112,13 @@ bool ExternalVectors::ReadRecent(Slot slot, float* vector) const {
 }
 
 void ExternalVectors::Remember(Slot slot, const float* vector) const {
+  if (budget_ != nullptr && !budget_->has_capacity()) return;
   Tag& tag = TagOf(slot);
   if (tag.is_busy.exchange(true, std::memory_order_acquire)) return;
-  if (tag.fingerprint == 0) recent_count_.fetch_add(1, std::memory_order_relaxed);
+  if (tag.fingerprint == 0) {
+    recent_count_.fetch_add(1, std::memory_order_relaxed);
+    if (budget_ != nullptr) budget_->OnCached(dimension_ * sizeof(float));
+  }
   tag.fingerprint = fingerprints_[slot];
   std::memcpy(RecentRow(slot), vector, dimension_ * sizeof(float));
   tag.is_busy.store(false, std::memory_order_release);
@@ -131,6 +136,7 @@ uint64_t ExternalVectors::ForgetRecent() {
     for (Slot slot = 0; slot < kRecentCount; ++slot) TagOf(slot).fingerprint = 0;
     ReleaseMemory(reinterpret_cast<std::byte*>(RecentRow(0)),
                   kRecentCount * dimension_ * sizeof(float));
+    if (budget_ != nullptr) budget_->OnDropped(bytes);
   }
   while (locked > 0) TagOf(--locked).is_busy.store(false, std::memory_order_release);
   return bytes;

@@ -8,6 +8,7 @@
 #include <optional>
 #include <span>
 
+#include "base/cache_budget.h"
 #include "base/error.h"
 #include "index/common/vector_source.h"
 #include "index/hnsw/hnsw_options.h"
@@ -45,8 +46,10 @@ class ExternalVectors {
     bool is_found;
   };
 
-  // `source` may be null.
-  ExternalVectors(size_t dimension, std::shared_ptr<const VectorSource> source, Context context);
+  // `source` and `budget` may be null. The recently read vectors count as cached in `budget`.
+  ExternalVectors(size_t dimension, std::shared_ptr<const VectorSource> source, CacheBudget* budget,
+                  Context context);
+  ~ExternalVectors() { ForgetRecent(); }
 
   // Makes slots [0, count) usable. Returns false if out of memory.
   [[nodiscard]] bool Reserve(uint64_t count);
@@ -63,7 +66,7 @@ class ExternalVectors {
   // Like Read, but neither approximates nor remembers vectors. Fails only if the source does.
   Status TryRead(std::span<Lookup> lookups) const;
 
-  // Adds the vector of `slot` to the recently read ones.
+  // Adds the vector of `slot` to the recently read ones, unless the node can spare no memory.
   void Remember(Slot slot, const float* vector) const;
   // Frees the recently read vectors, unless one is being copied. Returns the bytes freed.
   uint64_t ForgetRecent();
@@ -92,6 +95,7 @@ class ExternalVectors {
 
   const size_t dimension_;
   const std::shared_ptr<const VectorSource> source_;
+  CacheBudget* const budget_;
   const Context context_;
   TypedSlabArray<uint64_t> fingerprints_;
   const Slab recent_;  // The tags, then the vectors.

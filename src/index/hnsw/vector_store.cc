@@ -57,7 +57,7 @@ VectorStore::VectorStore(const HnswOptions& options, EpochManager& epochs,
       epochs_(epochs),
       directory_memory_(slabs_max_ * sizeof(*directory_)),
       directory_(reinterpret_cast<std::atomic<const Rows*>*>(directory_memory_.start())),
-      external_(dimension_, options.vector_source, std::move(context)) {
+      external_(dimension_, options.vector_source, budget_, std::move(context)) {
   if (budget_ != nullptr) budget_->Register(this);
 }
 

@@ -322,6 +322,7 @@ class CachedVectors : public VectorsOnDisk {
  protected:
   static constexpr uint64_t kLimitBytes = 100 << 20;
   static constexpr uint64_t kRowBytes = kDiskDimension * sizeof(float);
+  static constexpr uint64_t kRecentBytes = 1024 * kRowBytes;  // The vectors that were read last.
 
   HnswOptions Options() {
     HnswOptions options = InMemoryOptions(OnDiskOptions());
@@ -374,10 +375,31 @@ TEST_F(CachedVectors, CacheStopsGrowingAtItsBudget) {
   const Vectors vectors = ClusteredVectors(kDiskCount, kDiskDimension, 1);
   Add(*index, vectors);
   testing::FillAll(*index);
-  EXPECT_EQ(budget_.cached_bytes(), kRoomBytes);
+  EXPECT_EQ(budget_.cached_bytes(), kRoomBytes + kRecentBytes);
   EXPECT_FALSE(index->HasVectorsInMemory());
   for (Slot slot = 0; slot < kDiskCount; ++slot)
     ASSERT_EQ(index->GetVector(slot).value(), vectors[slot]);
+}
+
+TEST_F(CachedVectors, RecentlyReadVectorsGiveWayWhenMemoryIsShort) {
+  HnswOptions options = Options();
+  options.on_disk = true;
+  auto index = testing::CreateOrDie(options);
+  const Vectors vectors = ClusteredVectors(kDiskCount, kDiskDimension, 1);
+  Add(*index, vectors);
+  EXPECT_EQ(index->Stats().cached_bytes, kRecentBytes);
+  EXPECT_EQ(budget_.cached_bytes(), kRecentBytes);
+  const std::vector<Hit> expected = SearchOrDie(*index, vectors[0], {});
+
+  SetOtherBytes(memory_.soft_limit_bytes());
+  EXPECT_EQ(SearchOrDie(*index, vectors[0], {}), expected);
+  EXPECT_EQ(index->Stats().cached_bytes, 0u);
+
+  SetOtherBytes(0);
+  EXPECT_EQ(SearchOrDie(*index, vectors[0], {}), expected);
+  EXPECT_GT(budget_.cached_bytes(), 0u);
+  index.reset();
+  EXPECT_EQ(budget_.cached_bytes(), 0u);
 }
 
 TEST_F(CachedVectors, LoadedIndexServesAtOnceAndFillsLaterDespiteAReadError) {
