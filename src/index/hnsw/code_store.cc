@@ -111,11 +111,14 @@ WidthChoice::State CodeStore::width() const {
 }
 
 bool CodeStore::Narrow() {
+  if (current() == nullptr) {
+    choice_.set_bits_max(1);  // If the first codes are being made, EncodeAll gives up.
+    return true;
+  }
   if (is_narrowing_ || !train_mutex_.TryLock()) return is_narrowing_;
-  const bool has_codes = current() != nullptr;
-  const bool fits = !has_codes || ReserveGeneration(1);
+  const bool fits = ReserveGeneration(1);
   if (fits) choice_.set_bits_max(1);
-  is_narrowing_ = fits && has_codes;
+  is_narrowing_ = fits;
   train_mutex_.Unlock();
   return fits;
 }
@@ -285,8 +288,8 @@ void CodeStore::Train(uint64_t live_count, uint32_t bits) {
     slots = slot_count_.load(std::memory_order_acquire);
   }
   if (!EncodeAll(*set, slots, failed_read_count)) {
-    // A vector could not be read from disk, so an approximation was encoded instead. Discard the
-    // new generation: searches would miss that vector, and checkpoints would save the wrong code.
+    // Discard the new generation. If a vector could not be read from disk, an approximation was
+    // encoded instead: searches would miss that vector, and checkpoints would save the wrong code.
     MutexLock lock(mutex_);
     std::erase_if(generations_, [&](const Generation& each) { return each.set == set; });
     return;
@@ -386,6 +389,7 @@ bool CodeStore::EncodeAll(CodeSet& set, uint64_t slots, uint64_t failed_read_cou
   std::vector<Slot> missed;
   for (uint64_t first = 0; first < slots; first += kSlotsPerGuard) {
     if (options_.is_closing != nullptr && *options_.is_closing) return false;
+    if (set.bits() > choice_.bits_max()) return false;
     reservation_.MarkAllocated(kSlotsPerGuard * set.quantizer->padded_bytes());
     // The guard keeps a used slot from being reassigned to another vector.
     const EpochManager::Guard guard = epochs_.Enter();

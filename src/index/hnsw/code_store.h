@@ -115,8 +115,9 @@ class CodeStore {
   size_t EncodeRow(CodeSet& set, Slot slot, const float* vector) const;
   void EncodeInto(CodeSet& set, Slot slot, const float* vector) const;
   void CountOutOfRange(CodeSet& set, size_t out_of_range) const;
-  // Stops and returns false if the index is closing, or if a read has failed since training began.
-  // `failed_read_count` is the value that VectorStore::failed_read_count had at that time.
+  // Stops and returns false if the index is closing, if the codes are now too wide, or if a read
+  // has failed since training began. `failed_read_count` is the value that
+  // VectorStore::failed_read_count had at that time.
   bool EncodeAll(CodeSet& set, uint64_t slots, uint64_t failed_read_count)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(train_mutex_);
   // Encodes the live vectors of `slots` again. Returns those that could still not be read.

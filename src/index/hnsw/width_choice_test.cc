@@ -176,6 +176,22 @@ TEST_F(WidthChoiceTest, CodesNarrowAndWidenWithTheSameLinks) {
   EXPECT_EQ(Links(), links);
 }
 
+TEST_F(WidthChoiceTest, FirstCodesAreAbandonedIfMemoryGetsShortWhileTheyAreMade) {
+  options_.narrowed_bytes_min = UINT64_MAX;
+  options_.on_disk = true;
+  Create();
+  source_->on_read = [this] {
+    if (const CodeSet* const codes = index_->codes().current()) {
+      EXPECT_EQ(codes->bits(), 1u);
+    } else {
+      EXPECT_TRUE(index_->codes().Narrow());
+    }
+  };
+  Add(Embeddings(1'500, 1));
+  EXPECT_EQ(Width(), BitsAndReason(1, "exceeds_memory"));
+  EXPECT_GE(Recall(Embeddings(30, 2)), 0.95);
+}
+
 TEST_F(WidthChoiceTest, CheckpointLoadsWithNarrowerCodesAndTheSameLinks) {
   options_.narrowed_bytes_min = UINT64_MAX;
   Create();

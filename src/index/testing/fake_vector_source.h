@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <functional>
 #include <map>
 #include <optional>
 #include <vector>
@@ -27,6 +28,7 @@ class FakeVectorSource final : public VectorSource {
   }
 
   Status Read(std::span<Request> requests) const override {
+    if (on_read) on_read();
     ++batch_count;
     read_count += requests.size();
     MutexLock lock(mutex_);
@@ -40,6 +42,7 @@ class FakeVectorSource final : public VectorSource {
     return OkStatus();
   }
 
+  std::function<void()> on_read;  // Set it only while no thread reads.
   mutable std::atomic<uint64_t> read_count{0};
   mutable std::atomic<uint64_t> batch_count{0};
 
