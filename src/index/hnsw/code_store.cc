@@ -225,7 +225,7 @@ void CodeStore::TrainIfDue(uint64_t live_count, bool has_new_vectors) {
     }
   }
   reservation_.Release();
-  is_narrowing_ = false;
+  if (is_narrowing_ && FreeOldGenerations()) is_narrowing_ = false;
   train_mutex_.Unlock();
 }
 
@@ -426,9 +426,10 @@ std::vector<Slot> CodeStore::EncodeMissed(CodeSet& set, std::vector<Slot> slots)
   return slots;
 }
 
-void CodeStore::FreeOldGenerations() {
+bool CodeStore::FreeOldGenerations() {
   MutexLock lock(mutex_);
   if (generations_.size() > 1) DropUnused();
+  return generations_.size() <= 1;
 }
 
 void CodeStore::DropUnused() {

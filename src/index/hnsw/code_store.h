@@ -87,8 +87,8 @@ class CodeStore {
   // available for training. Only a new width is a reason to train unless `has_new_vectors`.
   void TrainIfDue(uint64_t live_count, bool has_new_vectors);
 
-  // Frees generations that are no longer in use. Thread-safe.
-  void FreeOldGenerations();
+  // Frees generations that are no longer in use. Returns whether no old one is left. Thread-safe.
+  bool FreeOldGenerations();
 
   // Releases the memory of the codes of slots [first, first + count). See SlabArray::ReleaseMemory.
   uint64_t ReleaseMemory(uint64_t first, uint64_t count);
@@ -136,7 +136,7 @@ class CodeStore {
   std::atomic<uint32_t> clip_retrain_count_{0};
   Mutex train_mutex_;  // Held by the thread that is training.
   MemoryReservation reservation_ ABSL_GUARDED_BY(train_mutex_);  // For the next generation.
-  std::atomic<bool> is_narrowing_{false};  // From Narrow until its training has ended.
+  std::atomic<bool> is_narrowing_{false};  // From Narrow until the old codes are freed.
   mutable Mutex mutex_;
   std::vector<Generation> generations_ ABSL_GUARDED_BY(mutex_);
   uint64_t reserved_slots_ ABSL_GUARDED_BY(mutex_) = 0;  // Number of reserved slots.

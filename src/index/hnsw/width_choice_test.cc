@@ -157,6 +157,12 @@ TEST_F(WidthChoiceTest, CodesNarrowAndWidenWithTheSameLinks) {
 
   ASSERT_TRUE(index_->codes().Narrow());
   EXPECT_TRUE(index_->codes().width().is_narrowing);
+  {
+    const EpochManager::Guard slow_reader = index_->core().epochs.Enter();
+    Settle();
+    EXPECT_EQ(Width(), BitsAndReason(1, "exceeds_memory"));
+    EXPECT_TRUE(index_->codes().width().is_narrowing) << "the old codes still take their memory";
+  }
   Settle();
   EXPECT_FALSE(index_->codes().width().is_narrowing);
   EXPECT_EQ(Width(), BitsAndReason(1, "exceeds_memory"));
