@@ -6,7 +6,7 @@ import statistics
 
 from bench import replication
 from bench.harness import measures, rest
-from bench.harness.reporting import Row, at_least, print_status, report
+from bench.harness.reporting import Row, at_least, make_parser, print_status, report
 from bench.replication import EVENTUAL_SEARCH, SEARCH, UPSERT
 from vectron_tools import local_cluster
 
@@ -41,7 +41,7 @@ def measure(arguments, directory):
             print_status(f"{layout}: loading {bench.rows:,} points")
             clusters[str(layout)] = stack.enter_context(
                 local_cluster.temporary(
-                    arguments.binary[0], directory / str(layout), print_status, layout.nodes
+                    arguments.binary, directory / str(layout), print_status, layout.nodes
                 )
             )
             bench.load_collection(clusters[str(layout)], layout)
@@ -71,5 +71,5 @@ def table_rows(result):
 
 
 if __name__ == "__main__":
-    arguments = replication.parse_arguments("capacity", __doc__, layouts=LAYOUTS, ef=0)
-    report(arguments, measure, table_rows)
+    parser = make_parser("capacity", __doc__)
+    report(replication.parse_arguments(parser, layouts=LAYOUTS, ef=0), measure, table_rows)

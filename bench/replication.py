@@ -242,28 +242,30 @@ def parse_layout(text):
     return Layout(int(match[1]), int(match[2]), bool(match[3]))
 
 
-def parse_arguments(name="replication", description=__doc__, **defaults):
-    parser = make_parser(name, description)
+def parse_arguments(parser, **defaults):
+    """Adds the options that choose the data and the clusters to `parser`, and parses them."""
+    layouts = (FULL | defaults)["layouts"]
     parser.add_argument("texts", type=pathlib.Path, help="data set (see bench/README.md)")
-    parser.add_argument("--binary", action="append", help="give it twice to compare two builds")
     parser.add_argument(
         "--layouts",
         type=lambda text: [parse_layout(each) for each in text.split(",")],
-        help=f"NODESxSHARDS,..., with an r for read replicas (default: {FULL['layouts']})",
+        help=f"NODESxSHARDS,..., with an r for read replicas (default: {layouts})",
     )
     parser.add_argument("--rows", type=int, help="points to load (default: all)")
     parser.add_argument("--rounds", type=int, help="rounds per workload")
-    parser.add_argument("--seconds", type=float, help="duration of a round")
     parser.add_argument("--clients", type=int, default=8, help="connections per node that is used")
     parser.add_argument(
         "--ef", type=int, default=24, help="hnsw_ef of the searches; 0: the default"
     )
     parser.add_argument("--quick", action="store_true", help="fewer points and shorter rounds")
     parser.set_defaults(**(QUICK if parser.parse_args().quick else FULL) | defaults)
-    arguments = parser.parse_args()
-    arguments.binary = arguments.binary or [DEFAULT_BINARY]
-    return arguments
+    return parser.parse_args()
 
 
 if __name__ == "__main__":
-    report(parse_arguments(), lambda *setup: Bench(*setup).run(), table_rows)
+    parser = make_parser("replication", __doc__)
+    parser.add_argument("--binary", action="append", help="give it twice to compare two builds")
+    parser.add_argument("--seconds", type=float, help="duration of a round")
+    arguments = parse_arguments(parser)
+    arguments.binary = arguments.binary or [DEFAULT_BINARY]
+    report(arguments, lambda *setup: Bench(*setup).run(), table_rows)
