@@ -25,14 +25,16 @@ from vectron_tools.polling import wait_until
 
 NOBODY = 65534
 
-# Holds a connection until stdin closes, and survives SIGINT as a notebook's kernel does.
+# Holds a connection until stdin closes, and survives SIGINT as a notebook's kernel does. It polls,
+# because Python does not handle a signal that arrives just before a blocking call until that returns.
 HOLDER = """
-import signal, sys
+import os, select, signal, sys
 from vectron import embedded
-signal.signal(signal.SIGINT, lambda *_: print("interrupted", flush=True))
+signal.signal(signal.SIGINT, lambda *_: os.write(1, b"interrupted\\n"))
 connection = embedded.connect(sys.argv[1])
 print(connection.url, flush=True)
-sys.stdin.read()
+while not select.select([sys.stdin], [], [], 0.1)[0]:
+    pass
 """
 
 
