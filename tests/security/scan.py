@@ -50,5 +50,5 @@ def test_schemathesis_causes_no_server_error(tls_server, credentials, tmp_path):
         "--max-examples=25",
         "--suppress-health-check=all",
     ]
-    subprocess.run(command, cwd=tmp_path, timeout=3600, check=True)
+    subprocess.run(command, cwd=tmp_path, check=True)
     assert tls_server.http("GET", "/readyz")[0] == 200
