@@ -100,6 +100,9 @@ class MemoryGovernor {
   uint64_t unreclaimable_bytes() const { return unreclaimable_bytes_; }
   // Returns the memory below the soft limit that is neither used nor reserved.
   uint64_t SpareBytes() const;
+  // Returns whether the usage and the reservations will exceed the soft limit even after evicted
+  // data has been freed. Reclaim then takes memory from shards.
+  bool IsAboveSoftLimit() const { return ExcessBytes(0) > caches_.evicted_bytes(); }
   // Returns whether less than half of the memory below the soft limit is spare.
   bool IsHalfUsed() const { return SpareBytes() < soft_limit_bytes() / 2; }
   // To avoid flapping, the pressure returns to kNormal only 1/64 of the limit below the watermark.

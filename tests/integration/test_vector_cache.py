@@ -172,7 +172,11 @@ def test_graph_gets_narrower_codes_instead_of_ivf_when_memory_is_short(make_serv
     wait_for_codes("exceeds_memory")
     restart_with(large)
     wait_for_codes("lossless")
-    restart_with(small)
-    wait_for_codes("exceeds_memory")
-    assert server.call("GET", PATH)["status"] == "green"
+    # Loading 8 bits would end between the soft limit and the high watermark, then above both.
+    for limit in ["--memory-limit-bytes=170MiB", "--memory-limit-bytes=128MiB"]:
+        restart_with([limit])
+        assert codes_of(server) == (4, "exceeds_memory")
+        wait_for_codes("exceeds_memory")
+        assert server.call("GET", PATH)["status"] == "green"
+        server.kill9()  # The checkpoint keeps its 8 bits.
     assert "rebuilding" not in server.log()

@@ -151,6 +151,10 @@ StatusOr<bool> ReserveOrReplace(ShardState& state, const IndexSet::Member& membe
   const Status reserved = index.reservation.ReclaimAndResize(bytes, need);
   if (reserved.ok()) {
     state.short_of_memory_since = TimePoint::max();
+    // Otherwise the governor would ask for narrower codes right after the load, when there may be
+    // no room to make them beside the wide ones.
+    while (loaded_bytes == 0 && context.memory->IsAboveSoftLimit() && index.NarrowCodes())
+      VECTRON_RETURN_IF_ERROR(index.reservation.Resize(index.ExpectedBytes(field->count), need));
     return true;
   }
   if (IsRebuild(member)) return reserved;

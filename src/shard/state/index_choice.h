@@ -17,7 +17,7 @@ bool IsRebuild(const IndexSet::Member& member);
 // Reserves the memory that an index which is behind still needs to become current. The caller must
 // have claimed the index. Every index passes through here before it is loaded or built, whether at
 // a start, after unloading, from a snapshot or a backup, or after damage. A small one reserves
-// nothing.
+// nothing. A graph that would take its node above the soft limit is loaded with narrower codes.
 //
 // If a serving index does not fit, even after idle shards have been unloaded, this tries in order:
 // - building it from the store, if its saved files have many points that were deleted since
