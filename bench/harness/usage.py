@@ -13,11 +13,16 @@ from vectron_tools.vectron_process import cpu_seconds
 
 CORES = os.sched_getaffinity(0)
 _SAMPLE_INTERVAL_S = 0.5
+_VECTOR_FLAGS = {"avx512f": "AVX-512", "avx2": "AVX2", "sve": "SVE", "asimd": "NEON"}
 
 
 def describe_machine():
+    """Names the widest vector instructions too, because the systems gain unequally from them."""
+    with open("/proc/cpuinfo") as file:
+        flags = set(file.read().split())
+    vector = next((f" with {name}" for flag, name in _VECTOR_FLAGS.items() if flag in flags), "")
     gib = psutil.virtual_memory().total / 2**30
-    return f"{len(CORES)} {platform.machine()} cores, {gib:.0f} GiB"
+    return f"{len(CORES)} {platform.machine()} cores{vector}, {gib:.0f} GiB"
 
 
 def generator_limited(generator_cores, machine_cores, core_count):
