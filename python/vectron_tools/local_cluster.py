@@ -132,12 +132,6 @@ class Node(vectron_process.Server):
     def is_running(self):
         return self.process is not None and self.process.poll() is None
 
-    def pause(self):
-        self.process.send_signal(signal.SIGSTOP)
-
-    def resume(self):
-        self.process.send_signal(signal.SIGCONT)
-
     def wipe(self):
         """Kills the node and deletes its data directory."""
         self.kill9()

@@ -190,6 +190,24 @@ class Server:
             self.process.send_signal(signal.SIGKILL)
             self.process.wait(30)
 
+    def pause(self):
+        """Sends SIGSTOP and waits until every thread has stopped.
+
+        One thread receives the signal, and the others run until it has been scheduled. On a busy
+        machine, they can answer several requests in that time.
+        """
+        self.process.send_signal(signal.SIGSTOP)
+        threads = pathlib.Path(f"/proc/{self.process.pid}/task")
+
+        def is_paused():
+            stats = [(thread / "stat").read_text() for thread in threads.iterdir()]
+            return all(stat.rpartition(")")[2].split()[0] == "T" for stat in stats)
+
+        self._wait(is_paused, "its threads to stop", 60, ignore=OSError)
+
+    def resume(self):
+        self.process.send_signal(signal.SIGCONT)
+
     def stop(self, timeout_s=60):
         """Sends SIGTERM and returns the exit code."""
         if self.process is None:

@@ -4,8 +4,6 @@ Such a backlog would prevent a cluster that uses TLS from bootstrapping.
 """
 
 import contextlib
-import os
-import signal
 import socket
 import ssl
 
@@ -53,14 +51,13 @@ def test_handshake_is_skipped_for_a_disconnected_client(tls_server):
     with contextlib.ExitStack() as stack:
         # Pause the server, so that the client has already disconnected when the server reads the
         # ClientHello. The server must then close the connection without sending a ServerHello.
-        tls_server.process.send_signal(signal.SIGSTOP)
+        tls_server.pause()
         try:
-            os.waitpid(tls_server.pid, os.WUNTRACED)
             address = (tls_server.host, tls_server.http_port)
             connection = stack.enter_context(socket.create_connection(address, 30))
             connection.sendall(hello.read())
             connection.shutdown(socket.SHUT_WR)
         finally:
-            tls_server.process.send_signal(signal.SIGCONT)
+            tls_server.resume()
         with contextlib.suppress(ConnectionResetError):
             assert connection.recv(1) == b""

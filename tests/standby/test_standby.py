@@ -5,7 +5,6 @@ import itertools
 import json
 import math
 import shutil
-import signal
 import subprocess
 import time
 
@@ -314,7 +313,7 @@ def test_no_read_sees_part_of_a_batch_when_either_side_splits(make_pair):
     for _ in range(20):
         write_batch()
     reshard(primary, 3)
-    primary.process.send_signal(signal.SIGSTOP)
+    primary.pause()
     standby.start()
     watch_while(primary.resume)
     assert standby.log().count("copying collection") == 2
@@ -325,7 +324,7 @@ def test_the_lag_grows_while_the_primary_hangs_or_is_another_cluster(make_pair):
     create(primary)
     upsert(primary, range(5))
     follow(standby, primary)
-    primary.process.send_signal(signal.SIGSTOP)
+    primary.pause()
     cut_at = time.monotonic()
     wait_until(lambda: time.monotonic() - cut_at > 2.5, "time to pass")
     assert standby.metric(LAG) >= 2
