@@ -255,8 +255,11 @@ TEST_F(WriteStageTest, DiskFullBetweenBatchesLosesNoResults) {
     log_.push_back({{}, EncodeCommand(op)});
     EXPECT_EQ(*model_.Apply(last(), op), 40 + i);
   }
-  disk_.SetFull(true);
-  EXPECT_EQ(ReasonOf(ApplyLog(first, last().value()).status()), Reason::kDiskFull);
+  // If a compaction failed to write the manifest, RocksDB would reject even the first batch.
+  disk_.WithoutCompactions([&] {
+    disk_.SetFull(true);
+    EXPECT_EQ(ReasonOf(ApplyLog(first, last().value()).status()), Reason::kDiskFull);
+  });
   EXPECT_GE(shard_->AppliedIndex(), LogIndex(first));
   EXPECT_LT(shard_->AppliedIndex(), last());
   // Fail a second time. The final attempt below must still return the results of all six entries,

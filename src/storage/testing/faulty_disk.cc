@@ -3,8 +3,10 @@
 #include <rocksdb/file_system.h>
 
 #include <atomic>
+#include <barrier>
 #include <filesystem>
 #include <map>
+#include <memory>
 #include <string>
 #include <system_error>
 #include <utility>
@@ -207,6 +209,23 @@ void FaultyDisk::SetGetFileSizeHook(
 void FaultyDisk::SetFreeBytesHook(std::function<uint64_t()> free_bytes_hook) {
   file_system_->SetFreeBytesHook(std::move(free_bytes_hook));
 }
+void FaultyDisk::WithoutCompactions(const std::function<void()>& action) {
+  // Occupy every thread of the compaction pool. All meet before the action, and again after it.
+  using Barrier = std::shared_ptr<std::barrier<>>;
+  const auto occupy = [](void* argument) {
+    const std::unique_ptr<Barrier> barrier(static_cast<Barrier*>(argument));
+    (*barrier)->arrive_and_wait();
+    (*barrier)->arrive_and_wait();
+  };
+  const int thread_count = env_->GetBackgroundThreads(rocksdb::Env::LOW);
+  const auto barrier = std::make_shared<std::barrier<>>(thread_count + 1);
+  for (int i = 0; i < thread_count; ++i)
+    env_->Schedule(occupy, new Barrier(barrier), rocksdb::Env::LOW);
+  barrier->arrive_and_wait();
+  action();
+  barrier->arrive_and_wait();
+}
+
 void FaultyDisk::CutPower() { file_system_->disk().power_off.store(true); }
 
 void FaultyDisk::RestorePower() {

@@ -29,6 +29,9 @@ class FaultyDisk {
   // is open.
   void SetGetFileSizeHook(std::function<void(const std::string& path)> get_file_size_hook);
 
+  // Waits for RocksDB's running compactions, and lets no other start until `action` has returned.
+  void WithoutCompactions(const std::function<void()>& action);
+
   // Simulates a power loss. All modifications fail until RestorePower is called.
   void CutPower();
   // Truncates every file to its synced size and makes the disk usable again. Close all databases on
