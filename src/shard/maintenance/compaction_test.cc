@@ -122,6 +122,9 @@ TEST_F(CompactionTest, FailureAfterDeletingTheOldCheckpointLosesNoData) {
   Restart();
   ASSERT_TRUE(Write(DeletePoints{{PointId(7)}}).ok());
   MakeDurable();
+  // If the limit below failed one of RocksDB's own compactions, the store would reject the flush
+  // that precedes the deletion of a checkpoint.
+  disk_.AwaitCompactions();
   const auto checkpoints = FilesIn(StateDir(), ".vectors");
   {
     // Low disk space makes the compaction delete the old checkpoint. The file size limit then makes

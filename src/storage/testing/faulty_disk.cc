@@ -226,6 +226,12 @@ void FaultyDisk::WithoutCompactions(const std::function<void()>& action) {
   barrier->arrive_and_wait();
 }
 
+void FaultyDisk::AwaitCompactions() {
+  // A compaction may queue another one as it ends.
+  for (bool is_idle = false; !is_idle;)
+    WithoutCompactions([&] { is_idle = env_->GetThreadPoolQueueLen(rocksdb::Env::LOW) == 0; });
+}
+
 void FaultyDisk::CutPower() { file_system_->disk().power_off.store(true); }
 
 void FaultyDisk::RestorePower() {

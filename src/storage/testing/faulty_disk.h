@@ -31,6 +31,8 @@ class FaultyDisk {
 
   // Waits for RocksDB's running compactions, and lets no other start until `action` has returned.
   void WithoutCompactions(const std::function<void()>& action);
+  // Waits until RocksDB has no compaction that is running or queued.
+  void AwaitCompactions();
 
   // Simulates a power loss. All modifications fail until RestorePower is called.
   void CutPower();
