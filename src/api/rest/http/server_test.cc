@@ -592,14 +592,24 @@ TEST_F(HttpServerTest, StopDoesNotWaitForStalledClients) {
   ASSERT_TRUE(clients[3]->Peek());
   ASSERT_TRUE(clients[5]->Peek());
   ASSERT_TRUE(clients[6]->Peek());
-  // The rest of this request arrives while the server is draining.
+  server_->Stop();
+}
+
+TEST_F(HttpServerTest, StopWaitsForTheRestOfARequest) {
+  Start({.thread_count = 1, .drain_io_timeout = std::chrono::hours(1)});
   auto late = Connect();
-  ASSERT_TRUE(late->Send("GET /late HTTP/1.1\r\n"));
-  SystemRuntime().SleepFor(milliseconds(50));
+  ASSERT_TRUE(
+      late->Send("PUT /late HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\n"
+                 "Expect: 100-continue\r\n\r\n"));
+  ASSERT_EQ(late->Read().status, 100);
+  auto idle = Connect();
+  ASSERT_EQ(idle->Do("GET", "/").status, 200);
   Thread stopper("stopper", ThreadPriority::kNormal, [&] { server_->Stop(); });
-  SystemRuntime().SleepFor(milliseconds(20));
-  ASSERT_TRUE(late->Send("Host: x\r\n\r\n"));
-  EXPECT_EQ(late->Read().body, "GET /late ");
+  EXPECT_TRUE(idle->IsClosed());  // The server is now draining.
+  EXPECT_TRUE(late->Send("abc"));
+  EXPECT_EQ(late->Read().body, "PUT /late abc");
+  late.reset();
+  idle.reset();
   stopper.Join();
 }
 
