@@ -270,7 +270,8 @@ void ShardFixture::Declare(const DeclaredIndexes& declared) {
   shard_->Declare(declared);
   ASSERT_TRUE(Eventually([&] {
     if (!shard_->usage().is_warm) shard_->Tick();
-    return shard_->usage().is_warm;
+    // An index has caught up shortly before it is published in a view.
+    return shard_->usage().is_warm && shard_->Stats().unindexed_payload_count == 0;
   }));
 }
 
